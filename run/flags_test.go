@@ -89,9 +89,26 @@ func TestWrongFlags(t *testing.T) {
 }
 
 func TestRunToEndOfInput(t *testing.T) {
-	out, errs, code := call(t, "--log-format", "json")
+	out, errs, code := call(t)
 	if code != 0 || errs != "" || !strings.Contains(out, `Job "tiny" ended. It read 0 rows of "in" (1 split)`) {
 		t.Errorf("exit %d\n%s%s", code, out, errs)
+	}
+}
+
+func TestMessagesAsEvents(t *testing.T) {
+	for _, c := range []struct {
+		flag string
+		code int
+		want string
+	}{
+		{"--lanes=1", exitDone, `"event":"result","job":"tiny","rows_read":0,"checkpoint":`},
+		{"--lanes=1", exitDone, `.","event":"notice"}`},
+		{"--retain=101", exitUsage, `it must be at most 100","event":"error","sqlstate":"55000"}`},
+	} {
+		out, errs, code := call(t, "--log-format", "json", c.flag)
+		if code != c.code || out != "" || !strings.Contains(errs, c.want) {
+			t.Errorf("%s: exit %d, want %d and %s\n%s%s", c.flag, code, c.code, c.want, out, errs)
+		}
 	}
 }
 

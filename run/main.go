@@ -8,11 +8,14 @@ import (
 	"log/slog"
 	"os"
 	"os/signal"
+	"strings"
 	"syscall"
 
 	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base/secret"
+	"github.com/sabot-stream/sabot/internal/cli/events"
 	"github.com/sabot-stream/sabot/internal/cli/jobcmd"
 	"github.com/sabot-stream/sabot/internal/cli/prompt"
 	"github.com/sabot-stream/sabot/internal/objstore/anyfile"
@@ -186,7 +189,7 @@ func (o mainOptions[P]) dispatch(ctx context.Context, line jobcmd.Line[P], stdou
 	case jobcmd.Worker:
 		return executeWorker(ctx, c, opt, stdout, stderr, job)
 	}
-	return o.execute(ctx, line.Params, opt, stdout, stderr, job)
+	return o.execute(ctx, line, opt, stdout, stderr, job)
 }
 
 // printsRows reports whether a sink of the job writes to standard output.
@@ -207,10 +210,20 @@ func printsRows(job *sabot.Job) bool {
 }
 
 // execute runs a job as a standalone process and returns the exit code.
-func (o mainOptions[P]) execute(ctx context.Context, params P, opt Options, stdout, stderr io.Writer,
+func (o mainOptions[P]) execute(ctx context.Context, line jobcmd.Line[P], opt Options, stdout, stderr io.Writer,
 	job *sabot.Job) int {
-	progress := func(ctx context.Context, stats func() (worker.Stats, bool)) { showProgress(ctx, stdout, stats) }
-	res, err := runStandalone(ctx, job, opt, progress)
+	var report reporter
+	var res Result
+	var err error
+	if line.Engine.LogFormat == "json" {
+		log := events.New(stderr)
+		report = log
+		res, err = runWithEvents(ctx, job, opt, log)
+	} else {
+		report = textReporter{stdout, stderr}
+		progress := func(ctx context.Context, stats func() (worker.Stats, bool)) { showProgress(ctx, stdout, stats) }
+		res, err = runStandalone(ctx, job, opt, progress)
+	}
 	onSignal := "Stopped " + res.position() + ". Run the same command again to resume."
 	onStop := "Drained " + res.position() + ". All output is published, and a changed job can resume."
 	if len(res.Waiting) > 0 {
@@ -223,12 +236,12 @@ func (o mainOptions[P]) execute(ctx context.Context, params P, opt Options, stdo
 		onStop = fmt.Sprintf("Read all available input: %s so far. The next run continues from checkpoint %d.",
 			plural(res.RowsRead, "row"), res.Epoch)
 	}
-	if code := printResult(stdout, stderr, res, err, onSignal, onStop); code != exitDone || !res.Finished {
+	if code := printResult(report, res, err, onSignal, onStop); code != exitDone || !res.Finished {
 		return code
 	}
 	if o.afterEnd != nil {
-		if err := o.afterEnd(ctx, params, stdout); err != nil {
-			fmt.Fprintln(secret.Writer(stderr), "error:", err)
+		if err := o.afterEnd(ctx, line.Params, stdout); err != nil {
+			report.Error(err, sqlstate.SystemError)
 			return exitFailed
 		}
 	}
@@ -285,30 +298,35 @@ func optionsOf(f jobcmd.Flags, stdout, stderr io.Writer, buckets []objstore.Sche
 
 // printResult reports how a run ended and returns the exit code. An unfinished job prints onSignal
 // after a signal, and onStop after any other clean stop.
-func printResult(stdout, stderr io.Writer, res Result, err error, onSignal, onStop string) int {
-	stdout = secret.Writer(stdout)
+func printResult(report reporter, res Result, err error, onSignal, onStop string) int {
+	warn := func() {
+		if warnings := res.Warnings(); warnings != "" {
+			report.Warning(strings.TrimSuffix(warnings, "\n"))
+		}
+	}
 	sig, signaled := errors.AsType[signalError](err)
 	if err == nil || signaled { // after an error, --drain may be refused too
 		for _, w := range res.Waiting {
-			fmt.Fprintln(stdout, w)
+			report.Notice(w.String())
 		}
 	}
 	if err == nil && res.Finished {
-		fmt.Fprint(stdout, res.String())
+		report.Notice(res.summary())
+		warn()
 		return exitDone
 	}
 	for _, m := range res.Mirrors {
-		fmt.Fprintln(stdout, m)
+		report.Notice(m.String())
 	}
-	fmt.Fprint(stdout, res.Warnings())
+	warn()
 	if signaled {
-		fmt.Fprintln(stdout, onSignal)
+		report.Notice(onSignal)
 		return exitSignals + int(sig.Signal)
 	}
 	if err != nil {
-		return failed(stderr, err)
+		return reportFailure(report, err)
 	}
-	fmt.Fprintln(stdout, onStop)
+	report.Notice(onStop)
 	return exitDone
 }
 
@@ -321,13 +339,7 @@ func exitCode(stderr io.Writer, err error) int {
 }
 
 // failed prints an error and returns its exit code.
-func failed(stderr io.Writer, err error) int {
-	fmt.Fprintln(secret.Writer(stderr), "error:", err)
-	if sabot.KindOf(err) == sabot.Invalid {
-		return exitUsage
-	}
-	return exitFailed
-}
+func failed(stderr io.Writer, err error) int { return reportFailure(textReporter{stderr: stderr}, err) }
 
 func logger(w io.Writer, level slog.Level, format string) *slog.Logger {
 	o := &slog.HandlerOptions{Level: level, ReplaceAttr: secret.RedactAttr}

@@ -90,6 +90,7 @@ func (o *Options) process(job *sabot.Job) node.Process {
 		Clock:  o.Clock,
 		Log:    o.Log,
 		Notice: o.Notice,
+		OnWait: o.onWait,
 		Abort:  o.Abort,
 		Telemetry: node.Telemetry{
 			HTTP:         o.HTTP,

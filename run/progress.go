@@ -25,7 +25,7 @@ const (
 // line.
 func showProgress(ctx context.Context, w io.Writer, stats func() (worker.Stats, bool)) {
 	if !prompt.IsTerminal(w) {
-		every(ctx, logInterval, rates(stats, logChanges(w)))
+		every(ctx, logInterval, rates(stats, onChange(func(l progressLine) { fmt.Fprintln(w, l) })))
 		return
 	}
 	showBar(ctx, w, func() int {
@@ -36,15 +36,15 @@ func showProgress(ctx context.Context, w io.Writer, stats func() (worker.Stats, 
 	}, stats)
 }
 
-// logChanges returns a function that prints a line only if the job has advanced since the last one.
-func logChanges(w io.Writer) func(progressLine) {
+// onChange returns a function that shows a line only if the job has advanced since the last one.
+func onChange(show func(progressLine)) func(progressLine) {
 	var last *progressLine
 	return func(l progressLine) {
 		if last != nil && l.RowsIn == last.RowsIn && l.RowsOut == last.RowsOut && l.tables == last.tables {
 			return
 		}
 		last = &l
-		fmt.Fprintln(w, l)
+		show(l)
 	}
 }
 

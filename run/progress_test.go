@@ -54,7 +54,7 @@ func TestProgressOfAMirror(t *testing.T) {
 
 func TestPipedProgressIsSilentWhileIdle(t *testing.T) {
 	var out strings.Builder
-	show := logChanges(&out)
+	show := onChange(func(l progressLine) { out.WriteString(l.String() + "\n") })
 	for i, rows := range []int64{0, 0, 5, 5, 5, 6} {
 		show(progressLine{Stats: worker.Stats{RowsIn: rows}, age: time.Duration(i) * time.Second})
 	}

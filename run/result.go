@@ -190,7 +190,9 @@ func summarize(manifest *pb.Manifest) Result {
 }
 
 // String returns the summary that Main prints for a finished job, including Warnings.
-func (r Result) String() string {
+func (r Result) String() string { return r.summary() + "\n" + r.Warnings() }
+
+func (r Result) summary() string {
 	var b strings.Builder
 	if r.Before {
 		fmt.Fprintf(&b, "Job %q has already ended, at %s, and there is no new input.", r.Job,
@@ -209,8 +211,7 @@ func (r Result) String() string {
 			b.WriteByte('.')
 		}
 	}
-	b.WriteByte('\n')
-	return b.String() + r.Warnings()
+	return b.String()
 }
 
 // Warnings describes the input that is missing from the results, such as late rows and dead letters,

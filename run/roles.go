@@ -59,7 +59,7 @@ func executeCoordinator(ctx context.Context, f jobcmd.Coordinator, opt Options, 
 		// A write error must not mask the job's error.
 		_ = cloudwatch.Write(stdout, cmp.Or(opt.As, job.Name()), time.Now(), nil, cloudwatch.Failed(true))
 	}
-	return printResult(stdout, stderr, res, err,
+	return printResult(textReporter{stdout, stderr}, res, err,
 		"Stopped. The job continues under another coordinator, or resumes when this one is started again.",
 		"Stopped "+res.position()+". Start the coordinator and workers again to resume.")
 }

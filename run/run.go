@@ -143,6 +143,7 @@ type Options struct {
 	tokenFile string
 	// autoMemory derives Memory from the cgroup or the machine, if it is 0.
 	autoMemory bool
+	onWait     func() // as in node.Process
 }
 
 // defaults fills in default values and reports all invalid options at once.

@@ -40,6 +40,7 @@ type Process struct {
 	Clock     clock.Clock
 	Log       *slog.Logger
 	Notice    func(text string) // must be safe for concurrent use
+	OnWait    func()            // the process begins to wait for its first input, or as a standby; may be nil
 	Abort     <-chan struct{}
 	Telemetry Telemetry
 	// Dedicated is set if the job is not embedded in another program, so it may tune the Go runtime.

@@ -102,6 +102,9 @@ func (c candidate) lead(ctx context.Context) (t tenure, err error) {
 			continue
 		}
 		h.Notice(fmt.Sprintf("Waiting: %v.", held))
+		if h.OnWait != nil {
+			h.OnWait()
+		}
 		if manifest, _, err := h.store.ReadBare(ctx); err == nil {
 			t.standbyOf = manifest.Fingerprint
 		}

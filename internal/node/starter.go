@@ -224,6 +224,9 @@ func (s *starter) awaitInput(ctx context.Context, t tenure, none *startup.NoInpu
 	h.activity.awaitsInput.Store(true)
 	defer h.activity.awaitsInput.Store(false)
 	h.Notice("The job is waiting for its first input: " + none.Error())
+	if h.OnWait != nil {
+		h.OnWait()
+	}
 	req := none.Request
 	req.Notice = func(string) {} // the next attempt to start shows them
 	reasons := map[string]string{}
