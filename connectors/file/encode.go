@@ -101,6 +101,13 @@ func (s Sink) newWriter(w io.Writer, schema *arrow.Schema) (writer, error) {
 	return &jsonlWriter{to: w}, nil
 }
 
+// NewArrowStream returns a writer of Arrow's streaming format, which converts the columns as for an Arrow file.
+// If a value does not fit its new type, the error wraps a *formats.Bad.
+func NewArrowStream(w io.Writer, schema *arrow.Schema) formats.FileWriter {
+	schema = conform.ExportSchema(schema)
+	return exportWriter{ipc.NewWriter(w, ipc.WithSchema(schema)), schema}
+}
+
 // FormatOf returns the format for a file's extension, or an Invalid error if it is unknown.
 func FormatOf(path string) (Format, error) { return formatOf(withoutQuery(path), "") }
 

@@ -18,9 +18,12 @@ import (
 	"golang.org/x/term"
 
 	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/connectors/option"
 	"github.com/sabot-stream/sabot/internal/base/envfile"
 	"github.com/sabot-stream/sabot/internal/base/secret"
+	"github.com/sabot-stream/sabot/internal/cli/events"
+	"github.com/sabot-stream/sabot/internal/cli/prompt"
 	"github.com/sabot-stream/sabot/internal/cli/sqlshell"
 	"github.com/sabot-stream/sabot/internal/memlimit"
 	"github.com/sabot-stream/sabot/internal/plan"
@@ -36,10 +39,15 @@ type Flags struct {
 	File    string            `short:"f" xor:"input" env:"-" help:"Run the statements in this file, or with env:NAME in that variable." placeholder:"FILE"`
 	CSV     bool              `xor:"format" help:"Print the results of queries as CSV with a header, and nothing else."`
 	JSON    bool              `xor:"format" help:"Print each row of a query as a line of JSON, and nothing else."`
+	Arrow   bool              `xor:"format" help:"Write the result of each query as an Arrow IPC stream, and nothing else."`
 	Bucket  string            `help:"Bucket of jobs, a folder or URL. Each job is a read-only schema with its materialized views (default: .sabot if that folder exists)." placeholder:"URL"`
 	Param   map[string]string `help:"Parameters for the options of connectors." placeholder:"NAME=VALUE;..."`
 	Timeout *time.Duration    `help:"Time limit of a statement. 0 means no limit (default: 0, or 1m with --listen)." placeholder:"DURATION"`
 	Memory  string            `help:"Memory limit of a statement or a materialized view, such as 512MiB. From that size up, it also limits a whole server. 0 means no limit (default: a third of the container's or machine's memory, or an eighth with --listen)." placeholder:"SIZE"`
+
+	Bind      []string `sep:"none" env:"-" help:"Value of the next parameter of the last statement, beginning with the first. May be repeated." placeholder:"VALUE"`
+	BindType  []string `sep:"none" env:"-" help:"Type of the next parameter, such as bigint; unknown to infer it, which is the default; or null to replace its value with null. May be repeated." placeholder:"TYPE"`
+	LogFormat string   `help:"Format of errors, warnings and log messages: text or json." enum:"text,json" default:"text"`
 
 	DisableRule []string `env:"-" help:"Turn off an optimization of queries, such as index-scan." placeholder:"RULE"`
 
@@ -69,18 +77,21 @@ func Run(ctx context.Context, f Flags, p Process) int {
 	if err == nil {
 		return 0
 	}
+	code, state, prefix := 1, sqlstate.SystemError, "error: "
 	if e, ok := errors.AsType[*sql.Error](err); ok {
-		fmt.Fprintln(p.Err, e)
+		err, state, prefix = e, e.State, "" // it begins with its position
 		if e.WrongStatement() {
-			return 2
+			code = 2
 		}
-		return 1
+	} else if sabot.KindOf(err) == sabot.Invalid {
+		code, state = 2, sqlstate.InvalidParameter
 	}
-	fmt.Fprintln(p.Err, "error:", err)
-	if sabot.KindOf(err) == sabot.Invalid {
-		return 2
+	if f.LogFormat == "json" {
+		events.New(p.Err).Error(err, state)
+	} else {
+		fmt.Fprintf(p.Err, "%s%v\n", prefix, err)
 	}
-	return 1
+	return code
 }
 
 func usage(format string, args ...any) error {
@@ -92,6 +103,13 @@ func (f Flags) run(ctx context.Context, p Process) (err error) {
 	if err != nil {
 		return err
 	}
+	binding, err := f.binding()
+	if err != nil {
+		return err
+	}
+	if f.Arrow && prompt.IsTerminal(p.Out) {
+		return usage("the output of --arrow is binary, so it must go to a file or a pipe")
+	}
 	opt.Connectors = p.Connectors
 	if info, err := os.Stat(localBucket); err == nil && info.IsDir() && f.Bucket == "" {
 		f.Bucket = localBucket
@@ -102,7 +120,11 @@ func (f Flags) run(ctx context.Context, p Process) (err error) {
 		}
 		defer opt.Bucket.Close()
 	}
-	opt.Log = slog.New(slog.NewTextHandler(p.Err, &slog.HandlerOptions{ReplaceAttr: secret.RedactAttr}))
+	redacted := &slog.HandlerOptions{ReplaceAttr: secret.RedactAttr}
+	opt.Log = slog.New(slog.NewTextHandler(p.Err, redacted))
+	if f.LogFormat == "json" {
+		opt.Log = slog.New(slog.NewJSONHandler(p.Err, redacted))
+	}
 	var heap int64
 	if f.Listen != "" {
 		heap = f.limitServer(&opt)
@@ -114,16 +136,22 @@ func (f Flags) run(ctx context.Context, p Process) (err error) {
 	defer m.stop()
 	db := sql.Open(opt)
 	defer func() { err = errors.Join(err, db.Close()) }()
-	r := &sqlshell.Runner{Session: backend.New(db.Session(), opt.Memory), Out: p.Out, Err: p.Err}
+	r := &sqlshell.Runner{Session: backend.New(db.Session(), opt.Memory), Out: p.Out, Err: p.Err, Binding: binding}
 	defer r.Session.Close()
-	if f.CSV {
+	switch {
+	case f.CSV:
 		r.Format = sql.CSV
-	} else if f.JSON {
+	case f.JSON:
 		r.Format = sql.JSON
+	case f.Arrow:
+		r.Format = sqlshell.Arrow
 	}
 	in, ok := p.In.(*os.File)
 	if ok && f.Command == nil && f.File == "" && f.Listen == "" && term.IsTerminal(int(in.Fd())) {
 		return r.Shell(ctx)
+	}
+	if f.LogFormat == "json" {
+		r.Events = events.New(p.Err)
 	}
 	if f.Listen == "" {
 		return f.runScript(ctx, r, p.In)

@@ -1,5 +1,5 @@
-// Package sqlshell runs SQL statements for a person: from a script, or from an interactive shell
-// with history and completion. It also implements SUBSCRIBE for inputs without checkpoints.
+// Package sqlshell runs SQL statements and prints their results: from a script, or from an interactive
+// shell with history and completion. It also implements SUBSCRIBE for inputs without checkpoints.
 package sqlshell
 
 import (
@@ -15,6 +15,7 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/internal/cli/command"
+	"github.com/sabot-stream/sabot/internal/cli/events"
 	"github.com/sabot-stream/sabot/internal/cli/screen"
 	"github.com/sabot-stream/sabot/internal/cli/sqltable"
 	"github.com/sabot-stream/sabot/internal/clock"
@@ -28,6 +29,8 @@ type Runner struct {
 	Session  *backend.Session
 	Out, Err io.Writer
 	Format   func(io.Writer) sql.Output // nil: aligned tables
+	Events   *events.Log                // if set, it gets the warnings instead of Err, and the progress of a script
+	Binding  Binding                    // for the last statement of a script
 
 	layout sqltable.Layout // of tables
 }
@@ -49,12 +52,28 @@ func (r *Runner) output(st sql.Statement, w io.Writer) sql.Output {
 // Script runs statements up to the first error.
 func (r *Runner) Script(ctx context.Context, file, source string) error {
 	statements, syntaxErr := sql.Parse(file, source)
-	for _, st := range statements {
-		if err := r.exec(ctx, st, r.Out, r.Err); err != nil {
+	for i, st := range statements {
+		var b Binding
+		if i == len(statements)-1 && syntaxErr == nil {
+			b = r.Binding
+		}
+		if err := r.execInScript(ctx, st, b); err != nil {
 			return err
 		}
 	}
 	return syntaxErr
+}
+
+func (r *Runner) execInScript(ctx context.Context, st sql.Statement, b Binding) (err error) {
+	if _, isEndless := st.Tree.(*parser.Subscribe); r.Events != nil && !isEndless {
+		defer r.watch(func(status string, rowsRead int64) { r.Events.Progress(status, rowsRead, 0) })()
+	}
+	if len(b.Values) > 0 {
+		if st, err = r.bind(ctx, st, b); err != nil {
+			return err
+		}
+	}
+	return r.exec(ctx, st, r.Out, r.Err)
 }
 
 // exec runs a statement. It prints the result to w, except for SUBSCRIBE.
@@ -63,8 +82,13 @@ func (r *Runner) exec(ctx context.Context, st sql.Statement, w, warnings io.Writ
 	// SUBSCRIBE runs its query many times, and would repeat each warning.
 	warned := map[string]bool{}
 	r.Session.Warn = func(message string) {
-		if !warned[message] {
-			warned[message] = true
+		if warned[message] {
+			return
+		}
+		warned[message] = true
+		if r.Events != nil {
+			r.Events.Warning(message)
+		} else {
 			fmt.Fprintln(warnings, "WARNING:", command.Printable(message))
 		}
 	}

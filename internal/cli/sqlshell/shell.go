@@ -10,7 +10,6 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/dustin/go-humanize"
@@ -137,9 +136,13 @@ func (r *Runner) interact(ctx context.Context, source string, timing bool) {
 func (r *Runner) execPaged(ctx context.Context, st sql.Statement, timing bool) error {
 	began := clock.Real().Now()
 	pages := newPager(r.Out, r.Err)
-	p := &progress{out: pages, screen: screen.New(r.Err)}
-	if p.screen.IsTerminal() {
-		p.start(began, &r.Session.RowsRead)
+	p := &progress{out: pages, stop: func() {}}
+	if display := screen.New(r.Err); display.IsTerminal() {
+		stop := r.watch(func(status string, _ int64) { _ = display.Show(status + ". Press Ctrl-C to cancel.") })
+		p.stop = func() {
+			stop()
+			display.Clear()
+		}
 	}
 	var warnings strings.Builder // held back, because the pager would draw over them
 	err := r.exec(ctx, st, p, &warnings)
@@ -160,40 +163,36 @@ func (r *Runner) execPaged(ctx context.Context, st sql.Statement, timing bool) e
 	return err
 }
 
-// progress shows that a statement is running, until it writes its first output.
+// progress stops the display of a running statement before its first output.
 type progress struct {
-	out     io.Writer
-	screen  *screen.Screen
-	cancel  func() // nil before start
-	drawing sync.WaitGroup
-}
-
-const progressInterval = 500 * time.Millisecond
-
-func (p *progress) start(began time.Time, rowsRead *atomic.Int64) {
-	ctx, cancel := context.WithCancel(context.Background())
-	p.cancel = cancel
-	earlier := rowsRead.Load()
-	p.drawing.Go(func() {
-		defer p.screen.Clear()
-		for clock.Real().Sleep(ctx, progressInterval) == nil {
-			status := fmt.Sprintf("Running for %.1f s", clock.Real().Now().Sub(began).Seconds())
-			if rows := rowsRead.Load() - earlier; rows > 1 { // a query without a table reads one row
-				status += ", " + humanize.Comma(rows) + " rows read"
-			}
-			_ = p.screen.Show(status + ". Press Ctrl-C to cancel.")
-		}
-	})
-}
-
-func (p *progress) stop() {
-	if p.cancel != nil {
-		p.cancel()
-	}
-	p.drawing.Wait()
+	out  io.Writer
+	stop func() // may be called again
 }
 
 func (p *progress) Write(b []byte) (int, error) {
 	p.stop()
 	return p.out.Write(b)
+}
+
+const progressInterval = 500 * time.Millisecond
+
+// watch calls show regularly with the progress of the next statement, until stop returns.
+func (r *Runner) watch(show func(status string, rowsRead int64)) (stop func()) {
+	ctx, cancel := context.WithCancel(context.Background())
+	began, earlier := clock.Real().Now(), r.Session.RowsRead.Load()
+	var showing sync.WaitGroup
+	showing.Go(func() {
+		for clock.Real().Sleep(ctx, progressInterval) == nil {
+			status := fmt.Sprintf("Running for %.1f s", clock.Real().Now().Sub(began).Seconds())
+			rows := r.Session.RowsRead.Load() - earlier
+			if rows > 1 { // a query without a table reads one row
+				status += ", " + humanize.Comma(rows) + " rows read"
+			}
+			show(status, rows)
+		}
+	})
+	return func() {
+		cancel()
+		showing.Wait()
+	}
 }
