@@ -78,6 +78,7 @@ func main() {
 	if completing() {
 		os.Exit(complete())
 	}
+	stopWithParent()
 	os.Exit(run(context.Background(), os.Args[1:], os.Stdout, os.Stderr))
 }
 
