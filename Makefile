@@ -12,6 +12,7 @@ export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath -tags=disable_grpc_module
 .PHONY: help install run flights ui routes live lakehouse test race lint fmt build bench bench-pebble bench-flink minio versitygw azurite kafka \
 	iceberg-catalog kinesis terraform providers moto duckdb tpch proto clean image release lambda lambda-local rie
 .PHONY: goflags flakes test-integration test-full test-all fuzz integration-tools full-tools postgres helm kubernetes sql-clients jdbc
+.PHONY: wheel python-packages python-tools
 .PHONY: iceberg-readers iceberg-writers postgres18 mysql mariadb
 .PHONY: bench-dbsp bench-report bench-programs bench-page page-libraries
 .PHONY: docs reference cluster cluster-burst cluster-kill cluster-scale cluster-status cluster-down
@@ -28,6 +29,12 @@ ANNOUNCE = GO="$(GO)" .ci/announce
 install: ## install the sabot command in Go's bin folder, by default ~/go/bin
 	@$(ANNOUNCE) ./cmd/sabot
 	$(GO) install ./cmd/sabot
+
+wheel: ## build the Python wheel for this machine in bin/wheel; needs only Go
+	@$(ANNOUNCE) ./cmd/sabot
+	@$(GO) build -o bin/ ./cmd/sabot
+	@rm -rf bin/wheel
+	@cd deploy && $(GO) run ./cmd/wheel -output $(CURDIR)/bin/wheel $(CURDIR)/bin/sabot
 
 run: ## keep a SQL view of the flights in testdata, and resume it in a new process
 	@$(ANNOUNCE) ./examples/delays
@@ -77,7 +84,7 @@ flakes: ## repeat the unit tier, shuffled and under load, or a part of it: make 
 
 test-integration: integration-tools lint ## run lint and the integration tier; installs the servers that it needs
 	@tests=$$($(SELECT) integration) && SABOT_TIER=integration $(TEST) $(OVERLAP) -timeout 70m $(SLOWEST_INTEGRATION) $$tests
-	cd deploy && $(TEST) ./monitoring
+	cd deploy && $(TEST) ./monitoring ./wheel
 
 test-full: lint docs test-all race fuzz ## run all tiers, the race detector and the fuzzers; needs root for containers
 
@@ -104,9 +111,10 @@ integration-tools: postgres $(if $(SABOT_MINIO),,minio) $(if $(SABOT_KAFKA),,kaf
 integration-tools: $(if $(SABOT_DUCKDB)$(shell command -v duckdb),,duckdb) $(if $(SABOT_TPCH),,tpch)
 integration-tools: $(if $(SABOT_ICEBERG_READERS),,iceberg-readers) $(if $(SABOT_POSTGRES18),,postgres18)
 integration-tools: $(if $(SABOT_MYSQL),,mysql) $(if $(SABOT_MARIADB),,mariadb)
+integration-tools: python-packages
 	@.ci/need curl curl
 
-full-tools: integration-tools helm $(if $(SABOT_VERSITYGW),,versitygw) $(if $(SABOT_AZURITE),,azurite)
+full-tools: integration-tools helm python-tools $(if $(SABOT_VERSITYGW),,versitygw) $(if $(SABOT_AZURITE),,azurite)
 full-tools: $(if $(SABOT_KINESIS),,kinesis) $(if $(SABOT_MOTO),,moto) $(if $(SABOT_RIE),,rie)
 full-tools: $(if $(SABOT_SQL_CLIENTS),,sql-clients) $(if $(SABOT_JDBC),,jdbc)
 full-tools: $(if $(SABOT_ICEBERG_CATALOG),,iceberg-catalog) $(if $(SABOT_ICEBERG_WRITERS),,iceberg-writers)
@@ -353,6 +361,16 @@ jdbc: .tools/postgresql.jar ## install the JDBC driver of Postgres, for the test
 
 .tools/postgresql.jar:
 	mvn -q dependency:copy -Dartifact=org.postgresql:postgresql:42.7.4 -DoutputDirectory=.tools -Dmdep.stripVersion
+
+python-packages: .tools/python-packages/requirements ## download pyarrow and pytest, for the tests of the wheel; needs Python
+
+python-tools: .tools/python-packages/requirements-full ## download Jupyter's kernel, mypy and twine, for the same tests
+
+# The tests install these into a new environment, without a network.
+.tools/python-packages/%: python/tests/%.txt
+	python3 -m venv $(@D)/venv
+	$(@D)/venv/bin/pip download -q --disable-pip-version-check --only-binary :all: -d $(@D) -r $<
+	@touch $@
 
 DUCKDB_VERSION = 1.5.1
 

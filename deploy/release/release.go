@@ -1,5 +1,5 @@
 // Package release builds reproducible release artifacts: archives, checksums, SBOMs, deb and rpm
-// packages, a Homebrew formula, the Helm chart and release notes.
+// packages, Python wheels, a Homebrew formula, the Helm chart and release notes.
 package release
 
 import (
@@ -19,6 +19,7 @@ import (
 	"github.com/sabot-stream/sabot/deploy/internal/licenses"
 	"github.com/sabot-stream/sabot/deploy/internal/program"
 	"github.com/sabot-stream/sabot/deploy/internal/sbom"
+	"github.com/sabot-stream/sabot/deploy/wheel"
 )
 
 // Package metadata.
@@ -79,7 +80,7 @@ func New(root string, programs []program.Program) (*Release, error) {
 	return r, nil
 }
 
-// add adds the archive, the SBOM and the packages for one platform, and returns the archive's name.
+// add adds the archive, the SBOM, the wheel and the packages for one platform, and returns the archive's name.
 func (r *Release) add(p program.Program) (string, error) {
 	executable, err := os.ReadFile(p.Path)
 	if err != nil {
@@ -104,6 +105,11 @@ func (r *Release) add(p program.Program) (string, error) {
 	if r.files[base+".spdx.json"], err = sbom.Of(p); err != nil {
 		return "", err
 	}
+	wheelName, packed, err := wheel.Build(r.root, p)
+	if err != nil {
+		return "", err
+	}
+	r.files[wheelName] = packed
 	if p.OS != "linux" {
 		return base + ".tar.gz", nil
 	}

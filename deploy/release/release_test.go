@@ -58,7 +58,7 @@ func TestReleasesAreReproducible(t *testing.T) {
 		t.Fatal(err)
 	}
 	written, err := os.ReadDir(dir)
-	if err != nil || len(written) != 4*2+2*2+4 {
+	if err != nil || len(written) != 4*3+2*2+4 {
 		t.Errorf("the release has the files %v, %v", written, err)
 	}
 	if err := first.Write(dir, io.Discard); err == nil {

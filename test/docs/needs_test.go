@@ -46,6 +46,7 @@ var needs = map[string]func(*example){
 	"model":         (*example).model,
 	"duckdb":        func(e *example) { e.Path = append(e.Path, filepath.Dir(servertest.DuckDB(e.t))) },
 	"helm":          (*example).helm,
+	"wheel":         (*example).wheel,
 }
 
 // servers holds the servers that the examples share. Each starts on first use. An example gets its
