@@ -20,12 +20,16 @@ type initCmd struct {
 	From     string `help:"Write a job in which SQL clients create views over the database at this postgres:// or mysql:// URL, instead of one that reads sample data. The URL is not stored." env:"-" placeholder:"URL"`
 	Lake     bool   `help:"With --from, copy all tables of the database to Iceberg instead." env:"-"`
 	Language string `help:"Language of the job: sql, yaml or go (default ${default})." enum:"sql,yaml,go" default:"sql" placeholder:"NAME"`
+	Python   bool   `help:"Write a job in SQL that calls functions in a Python module, with tests for pytest." env:"-"`
 	Checkout string `help:"Clone of Sabot's repository, for the Go module and the Terraform modules (default: the one that contains this program or the project, or is next to the project)." placeholder:"DIR"`
 	Dbt      bool   `help:"Add the macros for Sabot to the dbt project in the folder, instead of writing a job." env:"-"`
 }
 
 // Run writes the project, and prints the next commands.
 func (c initCmd) Run(ctx context.Context, w io.Writer) error {
+	if c.Python {
+		return c.writePython(w)
+	}
 	if c.Dbt {
 		return c.addDbtMacros(w)
 	}
@@ -36,9 +40,7 @@ func (c initCmd) Run(ctx context.Context, w io.Writer) error {
 	if err != nil {
 		return err
 	}
-	for _, name := range files {
-		fmt.Fprintln(w, "created", filepath.Join(c.Dir, name))
-	}
+	c.printCreated(w, files)
 	if c.Checkout == "" {
 		fmt.Fprintln(w, "\nFound no clone of Sabot, so the project refers to the published repository. "+
 			"To use a clone, pass --checkout.")
@@ -46,10 +48,7 @@ func (c initCmd) Run(ctx context.Context, w io.Writer) error {
 	if database != nil {
 		printSurvey(secret.Writer(w), database, c.Lake)
 	}
-	fmt.Fprint(w, "\nRun the job:\n\n")
-	if c.Dir != "." {
-		fmt.Fprintln(w, "    cd", scaffold.ShellWord(c.Dir))
-	}
+	c.printRunHeading(w)
 	if database != nil {
 		fmt.Fprintf(w, "    export %s=URL    # as in --from\n", database.Variable)
 	}
@@ -65,6 +64,37 @@ func (c initCmd) Run(ctx context.Context, w io.Writer) error {
 		fmt.Fprint(w, "\nTest it:\n\n    sabot test job.sql job.slt\n")
 	}
 	_, err = fmt.Fprintln(w, "\nREADME.md says how to read the results, test the job and deploy it.")
+	return err
+}
+
+func (c initCmd) printCreated(w io.Writer, files []string) {
+	for _, name := range files {
+		fmt.Fprintln(w, "created", filepath.Join(c.Dir, name))
+	}
+}
+
+// printRunHeading begins the commands that run the job.
+func (c initCmd) printRunHeading(w io.Writer) {
+	fmt.Fprint(w, "\nRun the job:\n\n")
+	if c.Dir != "." {
+		fmt.Fprintln(w, "    cd", scaffold.ShellWord(c.Dir))
+	}
+}
+
+// writePython writes a project with Python handlers, and prints the next commands.
+func (c initCmd) writePython(w io.Writer) error {
+	if c.Dbt || c.From != "" || c.Lake || c.Language != string(scaffold.SQL) {
+		return usageError("--python cannot be combined with --from, --lake, --language or --dbt")
+	}
+	files, err := scaffold.WritePython(c.Dir)
+	if err != nil {
+		return err
+	}
+	c.printCreated(w, files)
+	c.printRunHeading(w)
+	fmt.Fprintln(w, "    sabot run job.sql --until-idle")
+	fmt.Fprint(w, "\nTest it, in a virtual environment:\n\n    pip install pytest\n    pytest\n")
+	_, err = fmt.Fprintln(w, "\nREADME.md says how to read the results, change the code and deploy the job.")
 	return err
 }
 

@@ -114,6 +114,35 @@ func TestTutorialWithTheWheel(t *testing.T) {
 	}
 }
 
+// The commands that sabot init --python prints work, and so do those in the project's README.
+func TestInitPython(t *testing.T) {
+	t.Parallel()
+	in, dir := installed(t), t.TempDir()
+	follow := func(dir, text string, want ...string) {
+		t.Helper()
+		var script string
+		for line := range strings.Lines(text) {
+			// The environment has pytest, and pip takes seconds to find that out.
+			if command, ok := strings.CutPrefix(line, "    "); ok && (tier.IsFull() || command != "pip install pytest\n") {
+				script += command
+			}
+		}
+		out, err := in.shell(t.Context(), dir, script)
+		must(t, err)
+		for _, part := range want {
+			if !strings.Contains(out, part) {
+				t.Errorf("the output of\n%slacks %q:\n%s", script, part, out)
+			}
+		}
+	}
+	printed, err := in.shell(t.Context(), dir, "sabot init 'My orders' --python")
+	must(t, err)
+	follow(dir, printed, "Read all available input", "2 passed in")
+	readme, err := os.ReadFile(filepath.Join(dir, "My orders", "README.md"))
+	must(t, err)
+	follow(filepath.Join(dir, "My orders"), string(readme), "example.com |  2100", "2 passed in")
+}
+
 func TestWheelWithOtherTools(t *testing.T) {
 	tier.Full(t)
 	in := installed(t)

@@ -2,9 +2,9 @@
 // configuration and a README. Given the survey of a database, the job is a mirror instead. The
 // package never replaces a file.
 //
-// A project consists of the folders in templates that its language selects, or of the folder mirror
-// and either lake or views. Every file there is a text/template whose name ends in .tmpl, which
-// hides it from the Go and Terraform tools.
+// A project consists of the folders in templates that its language selects, of the folder python,
+// or of the folder mirror and either lake or views. Every file there is a text/template whose name
+// ends in .tmpl, which hides it from the Go and Terraform tools.
 package scaffold
 
 import (
@@ -69,6 +69,15 @@ func Write(dir string, language Language, checkout string) ([]string, error) {
 		return nil, err
 	}
 	return p.write(dir, "all", string(language))
+}
+
+// WritePython is like Write for a job in SQL that calls Python handlers.
+func WritePython(dir string) ([]string, error) {
+	p, err := newProject(dir, SQL, "")
+	if err != nil {
+		return nil, err
+	}
+	return p.write(dir, "python")
 }
 
 // write creates the files from some folders of templates.
