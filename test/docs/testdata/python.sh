@@ -1,0 +1,9 @@
+# The blocks of Python form one program, as the cells of a notebook do.
+guide() {
+	follow 2
+	take >guide.py
+	take >want
+	take >>guide.py
+	take >>want
+	expect python guide.py <want
+}
