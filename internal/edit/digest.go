@@ -319,6 +319,9 @@ func rowOptions(n *plan.Node) *plan.Node {
 	case n.Time != nil: // the other options tune watermarks
 		e, _ := n.Time.EventTime()
 		n.Time = &plan.TimeSpec{TimeExpr: &e}
+	case n.Process != nil && n.Process.Call != nil: // see matchCall for the rest
+		call := &plan.ProcessCall{Columns: n.Process.Call.Columns, SortsBy: n.Process.Call.SortsBy}
+		n.Process = &plan.ProcessSpec{InTimeOrder: n.Process.InTimeOrder, Call: call}
 	case n.Process != nil:
 		byName := func(a, b plan.StateDecl) int { return strings.Compare(a.Name, b.Name) }
 		state := slices.SortedFunc(slices.Values(n.Process.State), byName)

@@ -3,6 +3,7 @@ package edit
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/planner"
@@ -25,7 +26,7 @@ func runsCode(n *plan.Node) bool { return n.Func != nil || n.Process != nil }
 func matchFunctions(stored, next *graph, typed []*planner.Node) (ofStored, ofNext map[*plan.Node]function) {
 	byPath := map[string]string{} // the written names of the stored plan's unnamed functions
 	for _, s := range stored.Nodes {
-		if runsCode(s) && !hasOwnName(s) {
+		if runsCode(s) && !hasOwnName(s) && s.FunctionID() == "" {
 			for _, path := range pathsToNames(stored, s) {
 				byPath[path] = writtenName(s)
 			}
@@ -36,6 +37,10 @@ func matchFunctions(stored, next *graph, typed []*planner.Node) (ofStored, ofNex
 	ofNext = map[*plan.Node]function{}
 	for _, n := range next.Nodes {
 		if !runsCode(n) {
+			continue
+		}
+		if id := n.FunctionID(); id != "" {
+			ofNext[n] = function{name: id, reads: n.Process.Call.Columns, next: n}
 			continue
 		}
 		f := function{name: n.Name, next: n}
@@ -56,12 +61,34 @@ func matchFunctions(stored, next *graph, typed []*planner.Node) (ofStored, ofNex
 		if !runsCode(s) {
 			continue
 		}
+		if s.FunctionID() != "" {
+			ofStored[s] = matchCall(s, next)
+			continue
+		}
 		ofStored[s] = function{name: writtenName(s)}
 		if f := byName[writtenName(s)]; f.next != nil && f.next.Kind == s.Kind {
 			ofStored[s] = f
 		}
 	}
 	return ofStored, ofNext
+}
+
+// matchCall identifies a stored process function of SQL. Its ID covers its code, unless the next version
+// keeps the state.
+func matchCall(s *plan.Node, next *graph) function {
+	f := function{name: s.FunctionID(), reads: s.Process.Call.Columns}
+	nameOf := func(id string) string { return id[:strings.LastIndexByte(id, '@')] }
+	for _, n := range next.Nodes {
+		if n.Process == nil || n.Process.Call == nil {
+			continue
+		}
+		id := n.FunctionID()
+		isSuccessor := n.Process.Call.KeepsState && nameOf(id) == nameOf(s.FunctionID())
+		if (id == s.FunctionID() || isSuccessor) && (f.next == nil || n.Name == writtenName(s)) {
+			f.name, f.next = id, n
+		}
+	}
+	return f
 }
 
 // pathsToNames describes each way from a node to a named one: the functions that it passes, and the

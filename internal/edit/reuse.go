@@ -363,6 +363,11 @@ func (m *merger) refresh(p *placed) {
 		if n.Process != nil { // binding writes to it
 			node.Process = new(*s.Process)
 		}
+		if s.Process != nil && s.Process.Call != nil { // n may be another call of the function
+			call, now := *s.Process.Call, n.Process.Call
+			call.Function, call.Results, call.TTL, call.KeepsState = now.Function, now.Results, now.TTL, now.KeepsState
+			node.Process.Call = &call
+		}
 	}
 	for k, a := range node.Aggs() {
 		own := m.customAggregate(s, a)

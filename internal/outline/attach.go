@@ -48,8 +48,8 @@ func (j *Job) Attach(stored *plan.Plan) (*plan.Plan, error) {
 			if n.Impl, err = inMirror[n.Mirror.Name](n); err != nil {
 				return nil, base.WithKind(base.Invalid, fmt.Errorf("%s %q: %w", n.Kind, n.Name, err))
 			}
-		} else if n.Call != nil {
-			n.Impl = j.functions[n.Call.Function]
+		} else if id := n.FunctionID(); id != "" {
+			n.Impl = j.functions[id]
 		} else if n.Source != nil || n.Lookup != nil {
 			if n.Impl, err = ConnectorOf(j.nodes, stored, n); err != nil {
 				return nil, base.WithKind(base.Invalid, fmt.Errorf("source %q: %w", n.Label(), err))
@@ -62,9 +62,6 @@ func (j *Job) Attach(stored *plan.Plan) (*plan.Plan, error) {
 // attachCode gives a stored node the connector or the functions of the node that the program has written.
 func attachCode(n, written *plan.Node) {
 	n.Impl = written.Impl
-	if n.Process != nil { // binding writes to it
-		n.Process = new(*n.Process)
-	}
 	aggs, own := n.Aggs(), written.Aggs()
 	for i, a := range aggs {
 		if k := slices.IndexFunc(own, func(other plan.Agg) bool { return other.Name == a.Name }); k >= 0 {

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
+	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
@@ -49,8 +50,9 @@ func (e Expr) CallsExternal() bool {
 
 // Function is the implementation of an external function, and whether it is immutable; see CallSpec.
 type Function struct {
-	Impl      any // nil: the function is unknown
-	Immutable bool
+	Impl       any // nil: the function is unknown
+	Immutable  bool
+	KeepsState bool // see ProcessCall
 }
 
 // LiftCalls returns the steps that replace a filter, a projection or an unnest whose expressions call external
@@ -168,4 +170,30 @@ func (l *CallLifter) column(call Expr, guards []Expr) string {
 	column := l.Define(guarded)
 	l.lifted = append(l.lifted, liftedCall{call, guards, column})
 	return column
+}
+
+// ProcessCall describes a process function that SQL calls. Its output has the key, and then Results.
+type ProcessCall struct {
+	Function string        `json:"function"` // the ID of an external function
+	Columns  []string      `json:"columns"`  // of the input
+	Results  []Column      `json:"results"`
+	TTL      time.Duration `json:"ttl,omitempty"`
+	// KeepsState lets the operator continue with the state of another version of the function.
+	KeepsState bool `json:"keeps_state,omitempty"`
+
+	// These apply with ProcessSpec.InTimeOrder. SortsBy names the column with the time if that is not the event
+	// time. All rows then wait for the end of the input.
+	SortsBy   string `json:"sorts_by,omitempty"`
+	LocalTime bool   `json:"local_time,omitempty"` // the time is a timestamp without a zone
+}
+
+// FunctionID returns the ID of the external function that the node calls, or "".
+func (n *Node) FunctionID() string {
+	switch {
+	case n.Call != nil:
+		return n.Call.Function
+	case n.Process != nil && n.Process.Call != nil:
+		return n.Process.Call.Function
+	}
+	return ""
 }

@@ -30,7 +30,7 @@ func (p *Plan) Digest() string {
 	for _, n := range p.Nodes {
 		if n.Process != nil { // binding fills in the rest
 			node := *n
-			node.Process, n = &ProcessSpec{InTimeOrder: n.Process.InTimeOrder}, &node
+			node.Process, n = &ProcessSpec{InTimeOrder: n.Process.InTimeOrder, Call: n.Process.Call}, &node
 		}
 		_, _ = h.Write(n.options()) // a hash never fails
 	}

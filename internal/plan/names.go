@@ -75,6 +75,7 @@ func (n *Node) Editable() (*Node, References) {
 	if detach(&n.Call) {
 		r.Columns = append(r.Columns, &n.Call.Column)
 	}
+	detach(&n.Process) // binding writes to it
 	if detach(&n.Unnest) {
 		r.Exprs = append(r.Exprs, detachAll(&n.Unnest.Lists)...)
 	}

@@ -387,9 +387,10 @@ type WindowSpec struct {
 
 // ProcessSpec describes a process function. Binding runs the set-up once to fill in State.
 type ProcessSpec struct {
-	State       []StateDecl `json:"state,omitempty"`
-	InTimeOrder bool        `json:"in_time_order,omitempty"` // rows wait until the watermark has passed them
-	Waiting     []Column    `json:"waiting,omitempty"`       // with InTimeOrder: the columns of these rows; set by binding
+	State       []StateDecl  `json:"state,omitempty"`
+	InTimeOrder bool         `json:"in_time_order,omitempty"` // rows wait until the watermark has passed them
+	Waiting     []Column     `json:"waiting,omitempty"`       // with InTimeOrder: the columns of these rows; set by binding
+	Call        *ProcessCall `json:"call,omitempty"`          // nil for a function in Go
 }
 
 // StateDecl is the declaration of one state handle or timer.

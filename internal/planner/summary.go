@@ -61,7 +61,9 @@ func (g *Graph) Summary() string {
 		lines[KindName(r.Kind)] = append(lines[KindName(r.Kind)], line)
 	}
 	for _, n := range g.Plan.Nodes {
-		if f, ok := n.Impl.(*udf.External); ok {
+		if f, ok := n.Impl.(*udf.External); ok && n.Process != nil {
+			lines["function"] = append(lines["function"], f.Name+" returns a table")
+		} else if ok {
 			lines["function"] = append(lines["function"], f.Name+" returns "+types.NameOfStored(n.Call.Type))
 		} else if n.IsMirrorCatalog() {
 			lines["mirror"] = append(lines["mirror"], n.Name+": "+g.DescribeMirror(n.Name))

@@ -20,23 +20,45 @@ type External struct {
 	InFlight int
 	// Concurrency is the number of rows that take no longer than a single row. Zero means 1.
 	Concurrency int
+	// Exactly one of these is set. Handler runs a process function.
 	Caller
+	Handler BatchHandler
+	// KeepsState lets a process function continue with the state of its other versions.
+	KeepsState bool
 }
+
+func (f *External) code() Code {
+	if f.Handler != nil {
+		return f.Handler
+	}
+	return f.Caller
+}
+
+// Check implements Code.
+func (f *External) Check(ctx context.Context) error { return f.code().Check(ctx) }
+
+// Hold implements Code.
+func (f *External) Hold() io.Closer { return f.code().Hold() }
 
 // InPlan returns the function as a plan needs it. f may be nil, which stands for an unknown function.
 func (f *External) InPlan() plan.Function {
 	if f == nil {
 		return plan.Function{}
 	}
-	return plan.Function{Impl: f, Immutable: f.Immutable}
+	return plan.Function{Impl: f, Immutable: f.Immutable, KeepsState: f.KeepsState}
 }
 
-// Caller runs an external function. It is safe for concurrent use.
-type Caller interface {
+// Code is the code of an external function.
+type Code interface {
 	// Check reports what would keep the function from running, without calling it.
 	Check(context.Context) error
 	// Hold keeps processes and connections open between calls, until the result is closed.
 	Hold() io.Closer
+}
+
+// Caller runs an external function. It is safe for concurrent use.
+type Caller interface {
+	Code
 	// Call returns an answer for each row of arguments, which is the physical value of a struct; see
 	// types.Elements. It retries transient failures itself, because an error restarts the lanes.
 	// With an error, it may return answers for the first rows, some of which may be Missing.

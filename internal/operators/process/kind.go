@@ -20,6 +20,9 @@ type Kind struct{}
 // Bind implements Kind. It also records the state that the function declares in the node.
 func (Kind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, error) {
 	rows := in[0]
+	if n.Process.Call != nil {
+		return bindCall(n.Process, rows)
+	}
 	f, ok := n.Impl.(udf.ProcessFunc)
 	if !ok {
 		return operator.RowType{}, errors.New("it has no function")
@@ -161,6 +164,9 @@ func (Kind) Open(n *operator.Node, lane operator.Lane) (operator.Operator, error
 		}
 		cfg.Buffered = arrow.NewSchema(fields, nil)
 	}
+	if n.Spec.Process.Call != nil {
+		return newBatched(cfg, n, lane)
+	}
 	return New(cfg, n.Spec.Impl.(udf.ProcessFunc), lane.Store)
 }
 
@@ -186,4 +192,7 @@ func (Kind) View(n *plan.Node, t *pb.Table) (*operator.View, error) {
 }
 
 // UsesEventTime implements operator.TimeDependent.
-func (Kind) UsesEventTime(*operator.Node) bool { return true }
+func (Kind) UsesEventTime(n *operator.Node) bool {
+	p := n.Spec.Process
+	return p.Call == nil || (p.InTimeOrder && p.Call.SortsBy == "")
+}

@@ -1,6 +1,7 @@
 package process
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -35,7 +36,8 @@ type Config struct {
 // tables of entries.
 type process struct {
 	cfg         Config
-	handler     udf.RowHandler
+	handler     udf.RowHandler // nil if batched is set
+	batched     *batched
 	keys        *objstate.Keys
 	schema      segment.Schema // of the values
 	bind        []func()       // connect the value cells to their columns
@@ -98,6 +100,18 @@ type sweeper interface {
 // New returns the operator of a process function. It opens the function, which declares its
 // state and timers.
 func New(cfg Config, fn udf.ProcessFunc, store *objstate.Store) (operator.Operator, error) {
+	names := make([]string, len(cfg.KeyFields))
+	for i, f := range cfg.KeyFields {
+		names[i] = f.Name
+	}
+	return newProcess(cfg, store, func(p *process) (err error) {
+		p.handler, err = fn.Open(cmp.Or(cfg.Buffered, cfg.In), names, host{p})
+		return err
+	})
+}
+
+// newProcess returns an operator whose state and timers open declares.
+func newProcess(cfg Config, store *objstate.Store, open func(*process) error) (operator.Operator, error) {
 	p := &process{
 		cfg:        cfg,
 		keys:       store.Keys(),
@@ -111,17 +125,9 @@ func New(cfg Config, fn udf.ProcessFunc, store *objstate.Store) (operator.Operat
 	if p.decoder, err = rowkey.NewDecoder(cfg.KeyFields); err != nil {
 		return nil, err
 	}
-	names := make([]string, len(cfg.KeyFields))
-	for i, f := range cfg.KeyFields {
-		names[i] = f.Name
-	}
-	// Open calls back into host, which adds a column for each value handle. The table can only be
-	// created, and the cells bound, after that.
-	in := cfg.In
-	if cfg.Buffered != nil {
-		in = cfg.Buffered
-	}
-	if p.handler, err = fn.Open(in, names, host{p}); err != nil {
+	// The function calls back into host, which adds a column for each value handle. The table can only
+	// be created, and the cells bound, after that.
+	if err := open(p); err != nil {
 		return nil, err
 	}
 	if len(p.schema) > 0 {
@@ -152,6 +158,12 @@ func (p *process) Batch(_ int, b *batch.Batch, out operator.Collector) error {
 		b.Release()
 		return err
 	}
+	if p.batched != nil {
+		var err error
+		if b, err = p.batched.withTimes(b, out); err != nil {
+			return err
+		}
+	}
 	if p.order != nil {
 		return p.order.add(b, out)
 	}
@@ -169,12 +181,15 @@ func (p *process) Batch(_ int, b *batch.Batch, out operator.Collector) error {
 
 // call calls the handler for the given rows of b, in their order; nil stands for all rows.
 func (p *process) call(b *batch.Batch, rows []int32, out operator.Collector) error {
+	p.slots = p.keys.Slots(b.Hashes, b.Keys, rows, p.slots)
+	if p.order != nil && (!p.cfg.TiesEqual || (p.handler != nil && p.handler.ByKey())) {
+		p.order.sorter.breakTies(b, p.slots)
+	}
+	if p.batched != nil {
+		return p.batched.call(b, rows, out)
+	}
 	if err := p.handler.Reset(b.Cols); err != nil {
 		return err
-	}
-	p.slots = p.keys.Slots(b.Hashes, b.Keys, rows, p.slots)
-	if p.order != nil && (!p.cfg.TiesEqual || p.handler.ByKey()) {
-		p.order.sorter.breakTies(b, p.slots)
 	}
 	switch {
 	case !p.handler.ByKey():
@@ -270,6 +285,9 @@ func (p *process) flush(out operator.Collector) error {
 
 // Watermark implements Operator. It fires the event-time timers that are due.
 func (p *process) Watermark(w base.Time, out operator.Collector) error {
+	if p.batched != nil && p.batched.sortsBy >= 0 && w != base.EndOfTime { // it is that of another column
+		return nil
+	}
 	p.readClock()
 	if p.order != nil {
 		if err := p.order.advance(w, out); err != nil {

@@ -28,6 +28,9 @@ func (p *process) fireOverdue(out operator.Collector) error {
 // fireAll fires all due timers, including timers that are set while firing. If evict is set, the
 // caller must hold no slots, because state may be evicted between timers.
 func (p *process) fireAll(s *objstate.Timers, w base.Time, evict bool, out operator.Collector) error {
+	if p.batched != nil {
+		return p.batched.fire(w, out)
+	}
 	for n := 1; ; n++ {
 		// One watermark can fire timers for more keys than fit in memory.
 		if evict && n%operator.EvictEvery == 0 && !p.keys.Complete() {

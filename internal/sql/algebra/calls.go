@@ -20,7 +20,9 @@ func (n *Node) Calls(id string) bool {
 		}
 		return slices.ContainsFunc(e.Args, calls)
 	}
-	return slices.ContainsFunc(Postorder(n), func(n *Node) bool { return slices.ContainsFunc(n.Exprs, calls) })
+	return slices.ContainsFunc(Postorder(n), func(n *Node) bool {
+		return slices.ContainsFunc(n.Exprs, calls) || (n.Process != nil && n.Process.ID == id)
+	})
 }
 
 // liftCalls moves the external calls of a node into projections below it.

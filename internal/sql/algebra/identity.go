@@ -47,6 +47,8 @@ func (c *Columns) identify(n *Node, of map[*Node]identified) identified {
 		return identifyUnion(n, of)
 	case MatchOp:
 		return identifyMatch(n, of[n.Inputs[0]])
+	case ProcessOp:
+		return identifyProcess(n, of[n.Inputs[0]])
 	case FilterOp: // the binder adds one for each condition
 		for n.Inputs[0].Op == FilterOp {
 			n = n.Inputs[0].Inputs[0].Filter(slices.Concat(n.Inputs[0].Exprs, n.Exprs)...)

@@ -37,6 +37,7 @@ const (
 	MatchOp   // the Keys and the measures of each match of Match, partitioned by Keys
 	SortOp    // the rows of its input, which a sink must get in Order
 	ArrivalOp // appends the processing time as Position; see arrival.go
+	ProcessOp // the Keys and the results of Process, partitioned by Keys
 )
 
 // Node is an operator with its inputs. The JSON form of its fields is part of an Identity, which jobs store.
@@ -75,7 +76,8 @@ type Node struct {
 	// not save any state.
 	sharesFacts bool
 
-	Match *plan.MatchSpec `json:",omitzero"`
+	Match   *plan.MatchSpec `json:",omitzero"`
+	Process *Process        `json:",omitzero"`
 
 	// These caches make derived properties linear in the size of a plan with shared nodes.
 	columns []string
@@ -138,7 +140,7 @@ func (n *Node) Columns() []string {
 	}
 	var all []string
 	switch {
-	case n.Op == AggregateOp, n.Op == MatchOp:
+	case n.Op == AggregateOp, n.Op == MatchOp, n.Op == ProcessOp:
 		all = n.Keys
 	case n.Op == JoinOp && !n.testsExistence(), n.Op == AsOfOp, n.Op == LookupOp:
 		all = slices.Concat(n.Inputs[0].Columns(), n.Inputs[1].Columns())
@@ -164,6 +166,11 @@ func (n *Node) defines() (names []string) {
 			names = append(names, m.Name)
 		}
 	}
+	if n.Process != nil {
+		for _, e := range n.Process.Results {
+			names = append(names, e.Name)
+		}
+	}
 	if n.Position != "" {
 		names = append(names, n.Position)
 	}
@@ -187,6 +194,9 @@ func (n *Node) reads() (names []string) {
 	}
 	if n.Match != nil {
 		names = append(names, n.Match.Reads()...)
+	}
+	if n.Process != nil {
+		names = append(names, ColumnsOf(n.Process.Inputs...)...)
 	}
 	if n.Change != "" {
 		names = append(names, n.Change)
@@ -311,7 +321,7 @@ func (n *Node) atMostOneRow() bool {
 	case JoinOp:
 		return n.Inputs[0].AtMostOneRow() &&
 			(n.testsExistence() || (n.Kind != plan.FullJoin && n.Inputs[1].AtMostOneRow()))
-	case UnionOp, UnnestOp, TimeWindowOp, LookupOp, DeltaJoinOp:
+	case UnionOp, UnnestOp, TimeWindowOp, LookupOp, DeltaJoinOp, ProcessOp:
 		return false
 	}
 	return n.Inputs[0].AtMostOneRow()

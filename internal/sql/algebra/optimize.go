@@ -165,7 +165,7 @@ func (o *optimizer) pushInto(n *Node, conditions []plan.Expr) *Node {
 		if n.Window.Kind == plan.SessionWindow {
 			below, above = partition(conditions, o.selectsGroups(n.Keys))
 		}
-	case MatchOp:
+	case MatchOp, ProcessOp:
 		below, above = partition(conditions, o.selectsPartitions(n))
 	default: // a condition on the keys removes whole groups
 		above = conditions

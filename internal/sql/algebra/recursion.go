@@ -32,7 +32,8 @@ func IsRowWise(n, input *Node) bool {
 			continue
 		}
 		reads[n] = true
-		if len(n.Aggs) > 0 || len(n.Order) > 0 || n.Op == TopOp || n.Op == MatchOp || n.Window != nil {
+		if len(n.Aggs) > 0 || len(n.Order) > 0 || n.Op == TopOp || n.Op == MatchOp || n.Op == ProcessOp ||
+			n.Window != nil {
 			return false
 		}
 	}

@@ -32,7 +32,7 @@ func (t Timing) OfInput(n *Node, input int) Timing {
 		}
 	case TimeWindowOp: // a retraction could split a session
 		return Timing{Final: t.Final || n.Window.Kind == plan.SessionWindow, UsesTime: true}
-	case AsOfOp, MatchOp, SortOp: // these process rows in the order of their event times
+	case AsOfOp, MatchOp, SortOp, ProcessOp: // these process rows in the order of their event times
 		return Timing{Final: true, UsesTime: true}
 	}
 	return t
@@ -124,6 +124,10 @@ func UsesEventTime(root *Node, timing Timing) bool {
 		switch n.Op {
 		case TimeWindowOp, AsOfOp, MatchOp, SortOp:
 			return true
+		case ProcessOp:
+			if n.Process.Time.Name != "" {
+				return true
+			}
 		case AggregateOp, TopOp, WindowOp:
 			isOrderedByTime := len(n.Order) > 0 && times[n.Order[0].Column]
 			if timing.UsesTime && (times.hasAny(n.Keys) || isOrderedByTime) {

@@ -45,6 +45,9 @@ func (b *Binder) from(f parser.From, outer, lateral *scope) source {
 		if timeWindows[f.Name].kind != "" {
 			return b.windowFunction(f, outer)
 		}
+		if function := b.processFunctionNamed(f.Name); function != nil {
+			return b.process(f, function, outer)
+		}
 		if rows, ok := b.bindUserTable(b, f, lateral); ok {
 			return rows
 		}
@@ -81,7 +84,7 @@ func FileNames(tree parser.Statement) (names []FileName) {
 		case *parser.FileRef:
 			names = append(names, FileName{n.Pos(), n.URL})
 		case *parser.TableFunction:
-			if timeWindows[n.Name].kind == "" && n.Name != gapFillFunction {
+			if timeWindows[n.Name].kind == "" && n.Name != gapFillFunction && !n.TakesTable {
 				break
 			}
 			if len(n.Args) > 0 {

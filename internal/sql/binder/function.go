@@ -2,6 +2,7 @@ package binder
 
 import (
 	"slices"
+	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
@@ -19,7 +20,8 @@ type Function struct {
 	// are cast from and to the declared types.
 	External  *udf.External
 	Arguments *arrow.StructType
-	Result    arrow.DataType
+	Result    arrow.DataType // of a process function: a struct of its columns
+	TTL       time.Duration  // of the state of a process function; 0: none
 }
 
 // FunctionCatalog is a Catalog that has user-defined functions.

@@ -43,6 +43,10 @@ func (k *block) resolveCall(c *parser.Call) (best *invocation) {
 	if overloads == nil || c.BuiltIn {
 		return nil
 	}
+	if k.processFunctionNamed(c.Name) != nil {
+		k.fail(c, sqlstate.WrongObjectType, "%s is a process function, which belongs in FROM, as in FROM %[1]s(TABLE "+
+			"events PARTITION BY id)", c.Name)
+	}
 	if overloads[0].Aggregate != nil {
 		defer k.enter(clause{name: "another aggregate", aggregates: c.Over != nil})()
 	}

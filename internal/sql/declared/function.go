@@ -109,7 +109,7 @@ func (fs *Functions) New(script, source string, c *parser.CreateFunction) (*bind
 	if c.Language == parser.LanguageSQL {
 		return f, nil
 	}
-	if c.ReturnsSet || c.Returns == nil {
+	if (c.ReturnsSet || c.Returns == nil) && !c.TakesTable {
 		o.Fail(c.Name.Start, "only a function in SQL can return rows: return an array or a struct, and unnest that")
 		return nil, o.Err
 	}
@@ -121,6 +121,19 @@ func (fs *Functions) New(script, source string, c *parser.CreateFunction) (*bind
 		return t
 	}
 	var fields []arrow.Field
+	if c.TakesTable {
+		for _, column := range c.Columns {
+			if column.Name == "" {
+				o.Fail(column.Type.Start, "this column has no name")
+			}
+			fields = append(fields, arrow.Field{Name: column.Name, Type: typeOf(column.Type), Nullable: true})
+		}
+		if o.Err == nil {
+			f.Arguments, f.Result = types.StructOf(), types.StructOf(fields...)
+			fs.asProcess(script, f, o)
+		}
+		return f, o.Err
+	}
 	for i, p := range c.Parameters {
 		fields = append(fields, arrow.Field{Name: cmp.Or(p.Name, fmt.Sprint("$", i+1)), Type: typeOf(p.Type)})
 	}
@@ -148,21 +161,53 @@ func Externalize(f *binder.Function, version string) {
 	f.External = &udf.External{Name: f.Name.Name, ID: f.Name.Name + "@" + digest, Immutable: f.Immutable}
 }
 
-func (fs *Functions) inPython(script string, f *binder.Function, o *Options) {
-	version, rows, timeout := "", 2048, 30*time.Second
-	var handler python.Handler
-	o.Value("a Python function", o.Tree(f.Start, f.Options)).Decode(option.Fields{
-		"version": &version, "rows": &rows, "timeout": &timeout,
-		"handler": func(v option.Value) {
-			var err error
-			if handler, err = python.NewHandler(v.Text(), script); err != nil {
-				v.Errorf("%v", err)
-			}
-		},
-	})
-	if handler.Name != "" { // another handler is other code
-		version = handler.Name + " " + version
+// pythonOptions are the options that all Python functions have.
+type pythonOptions struct {
+	version string // with the handler, because another handler is other code
+	handler python.Handler
+	rows    int
+	timeout time.Duration
+}
+
+// decodePython decodes these options, and further ones.
+func decodePython(script string, f *binder.Function, o *Options, fields option.Fields) pythonOptions {
+	p := pythonOptions{rows: 2048, timeout: 30 * time.Second}
+	fields["version"], fields["rows"], fields["timeout"] = &p.version, &p.rows, &p.timeout
+	fields["handler"] = func(v option.Value) {
+		var err error
+		if p.handler, err = python.NewHandler(v.Text(), script); err != nil {
+			v.Errorf("%v", err)
+		}
 	}
+	o.Value("a Python function", o.Tree(f.Start, f.Options)).Decode(fields)
+	if p.handler.Name != "" {
+		p.version = p.handler.Name + " " + p.version
+	}
+	return p
+}
+
+func (fs *Functions) pool() *python.Pool {
+	fs.mu.Lock()
+	defer fs.mu.Unlock()
+	if fs.interpreters == nil {
+		fs.interpreters = python.NewPool()
+	}
+	return fs.interpreters
+}
+
+func (fs *Functions) asProcess(script string, f *binder.Function, o *Options) {
+	var keepsState bool
+	p := decodePython(script, f, o, option.Fields{
+		"ttl": func(v option.Value) { f.TTL = StateTTL(v) }, "keep_state": &keepsState,
+	})
+	Externalize(f, p.version)
+	f.External.InFlight, f.External.KeepsState = p.rows, keepsState
+	f.External.Handler = &python.Process{Pool: fs.pool(), Name: f.Name.Name, Body: f.Code, Handler: p.handler,
+		ParseJSON: f.ParseJSON, Timeout: p.timeout}
+}
+
+func (fs *Functions) inPython(script string, f *binder.Function, o *Options) {
+	p := decodePython(script, f, o, option.Fields{})
 	// The casts of SQL convert such values from and to text, because they know the session time zone.
 	asText := func(t arrow.DataType, applies func(arrow.DataType) bool) arrow.DataType {
 		return types.MapLeaves(t, func(leaf arrow.DataType) arrow.DataType {
@@ -174,15 +219,10 @@ func (fs *Functions) inPython(script string, f *binder.Function, o *Options) {
 	}
 	f.Arguments = asText(f.Arguments, types.HasZone).(*arrow.StructType)
 	f.Result = asText(f.Result, python.IsOnlyText)
-	Externalize(f, version)
-	fs.mu.Lock()
-	defer fs.mu.Unlock()
-	if fs.interpreters == nil {
-		fs.interpreters = python.NewPool()
-	}
-	f.External.InFlight = rows
-	f.External.Caller = &python.Function{Pool: fs.interpreters, ID: f.External.ID, Name: f.Name.Name, Body: f.Code,
-		Handler: handler, Arguments: f.Arguments, Result: f.Result, ParseJSON: f.ParseJSON, Timeout: timeout}
+	Externalize(f, p.version)
+	f.External.InFlight = p.rows
+	f.External.Caller = &python.Function{Pool: fs.pool(), ID: f.External.ID, Name: f.Name.Name, Body: f.Code,
+		Handler: p.handler, Arguments: f.Arguments, Result: f.Result, ParseJSON: f.ParseJSON, Timeout: p.timeout}
 }
 
 func overHTTP(f *binder.Function, o *Options) {

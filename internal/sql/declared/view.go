@@ -69,7 +69,7 @@ func StateTTL(value option.Value) time.Duration {
 		ttl, _ = duration(text, &parser.Literal{Kind: parser.StringLiteral, Text: text})
 	}
 	if ttl < time.Millisecond {
-		value.Errorf("state_ttl must be 'off' or a positive interval without months, such as '30 days'")
+		value.Errorf("%s must be 'off' or a positive interval without months, such as '30 days'", value.Name)
 	}
 	return ttl
 }

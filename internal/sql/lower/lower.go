@@ -207,6 +207,8 @@ func (l *lowering) node(n *algebra.Node, d demand) Stream {
 		return l.sort(in, n)
 	case algebra.MatchOp:
 		return l.match(in, n)
+	case algebra.ProcessOp:
+		return l.process(in, n)
 	}
 	return l.unnest(in, n)
 }

@@ -18,6 +18,7 @@ type CreateFunction struct {
 
 	Parameters []FunctionParameter
 	Variadic   bool                // the last parameter is an array of the remaining arguments
+	TakesTable bool                // it is a process function, whose only parameter has the type "table"
 	Returns    *TypeName           // nil if there are several Columns, and for an aggregate
 	Columns    []FunctionParameter // of RETURNS TABLE, or the OUT parameters
 	ReturnsSet bool
@@ -82,6 +83,10 @@ func (p *parser) signature() *CreateFunction {
 	if p.take("(") {
 		f.Parameters = []FunctionParameter{}
 		p.take("*")
+		if t := p.peek(0); p.take("table", ")") {
+			f.TakesTable, f.Parameters = true, []FunctionParameter{{Type: &TypeName{Span: t.Span, Name: "table"}}}
+			return f
+		}
 		p.until(")", func() {
 			mode := p.takeAny("in", "out", "inout", "variadic")
 			parameter := p.functionParameter()
@@ -152,6 +157,9 @@ func (p *parser) createFunction(replace bool) Statement {
 		}
 	}
 	p.applyLanguage(f, language, body)
+	if f.TakesTable && (f.Language != LanguagePython || f.Columns == nil) {
+		failAt(p.source, f.Name.Start, "a function that takes a TABLE needs RETURNS TABLE (...) and LANGUAGE python")
+	}
 	switch {
 	case len(f.Columns) == 1:
 		f.Returns = f.Columns[0].Type

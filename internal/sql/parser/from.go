@@ -135,6 +135,7 @@ func (p *parser) functionAlias(f *TableFunction) {
 func (p *parser) tableFunction() *TableFunction {
 	f := &TableFunction{Name: strings.ToLower(p.identifier().Name)}
 	p.expect("(")
+	f.TakesTable = p.sees("table")
 	p.until(")", func() {
 		if p.peek(1).key == "=>" {
 			name := p.ident()
@@ -143,11 +144,12 @@ func (p *parser) tableFunction() *TableFunction {
 			return
 		}
 		f.Args = append(f.Args, p.tableArgument())
-		t := p.peek(0)
-		if p.take("partition", "by") {
-			name := Ident{Span: t.Span}
-			name.Name = "partition"
-			f.Named = append(f.Named, SelectItem{p.primary(), name})
+		for _, clause := range []string{"partition", "order"} {
+			name := Ident{Span: p.peek(0).Span}
+			name.Name = clause
+			if p.take(clause, "by") {
+				f.Named, f.TakesTable = append(f.Named, SelectItem{p.primary(), name}), true
+			}
 		}
 	})
 	return f

@@ -109,6 +109,7 @@ type TableFunction struct {
 	Name       string // in lower case
 	Args       []Expr
 	Named      []SelectItem // arguments of the form name => value
+	TakesTable bool         // the first argument follows the word TABLE, or has PARTITION BY or ORDER BY
 	Ordinality bool
 	Alias      Alias
 	Row        *TypeName // the struct that the alias defines, as in r(a int, b text); may be nil

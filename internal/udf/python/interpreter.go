@@ -107,7 +107,9 @@ var (
 	// That error ends with a traceback, if the user's code was running.
 	ErrLost = errors.New("the Python interpreter")
 	// ErrMemory is wrapped as well in the last case.
-	ErrMemory = errors.New("more than the job can spare")
+	ErrMemory = errors.New("more than --memory allows")
+
+	errTimeout = errors.New("has exceeded the timeout")
 )
 
 // importTimeout is generous, because a package may load a model.
@@ -177,7 +179,7 @@ func (in *Interpreter) Exchange(ctx context.Context, request []byte, timeout tim
 	case excess > 0:
 		return nil, fmt.Errorf("%w has used %d MiB of memory, which is %w%s", ErrLost, excess>>20, ErrMemory, frames)
 	case !inTime:
-		return nil, fmt.Errorf("%w has exceeded the timeout%s", ErrLost, frames)
+		return nil, fmt.Errorf("%w %w%s", ErrLost, errTimeout, frames)
 	}
 	return nil, fmt.Errorf("%w has died (%s)%s", ErrLost, in.process.ProcessState, frames)
 }

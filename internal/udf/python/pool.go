@@ -49,35 +49,43 @@ func (p *Pool) stopIdle() {
 	}
 }
 
+// singleAttempts is the number of interpreters that one call may lose before it gets the blame. Something else
+// may have killed them.
+const singleAttempts = 3
+
 // exchange sends a request to an interpreter that define has prepared. The timeout applies to one call of the
 // user's code. If the interpreter is lost, the caller should repeat the calls one by one, with isSingle.
 func (p *Pool) exchange(ctx context.Context, define func(context.Context, *Interpreter) error, request []byte,
 	timeout time.Duration, isSingle bool) (response []byte, lost, err error) {
 	defer udf.ReportProgress(ctx)
-	var isFresh bool
-	err = p.use(ctx, func(in *Interpreter) (err error) {
-		isFresh = !in.hasSources
-		if err := define(ctx, in); err != nil {
+	for attempt := 1; ; attempt++ {
+		lost = nil
+		err = p.use(ctx, func(in *Interpreter) (err error) {
+			if err := define(ctx, in); err != nil {
+				return err
+			}
+			if response, err = in.Exchange(ctx, request, slice+timeout); errors.Is(err, ErrLost) {
+				lost, err = err, nil
+			}
 			return err
+		})
+		if errors.Is(err, ErrLost) && !errors.Is(err, errTimeout) && attempt < singleAttempts { // while it was loading
+			continue
+		} else if lost == nil {
+			return response, nil, err
 		}
-		if response, err = in.Exchange(ctx, request, slice+timeout); errors.Is(err, ErrLost) {
-			lost, err = err, nil
+		p.stopIdle() // they may have been killed too
+		isLast := !isSingle || attempt >= singleAttempts || errors.Is(lost, errTimeout)
+		switch isMemory := errors.Is(lost, ErrMemory); {
+		case isMemory && isSingle && isLast: // the next rows would probably need as much
+			return nil, nil, base.WithKind(base.Invalid, lost)
+		case isMemory: // a new interpreter cures a leak
+			fmt.Fprintf(os.Stderr, "Restarting Python, because %v\n", lost)
 		}
-		return err
-	})
-	switch isMemory := errors.Is(lost, ErrMemory); {
-	case lost == nil:
-		return response, nil, err
-	case isMemory && isSingle && isFresh: // the next rows would probably need as much
-		return nil, nil, base.WithKind(base.Invalid, lost)
-	case isMemory: // a new interpreter cures a leak
-		fmt.Fprintf(os.Stderr, "Restarting Python, because %v\n", lost)
+		if isLast {
+			return nil, lost, nil
+		}
 	}
-	p.stopIdle() // if they have been killed too, the next row would get the blame
-	if isSingle && errors.Is(lost, ErrMemory) {
-		return p.exchange(ctx, define, request, timeout, isSingle)
-	}
-	return nil, lost, nil
 }
 
 // use lends an interpreter to f.

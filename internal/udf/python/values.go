@@ -1,6 +1,7 @@
 package python
 
 import (
+	"cmp"
 	"encoding/hex"
 	"errors"
 	"fmt"
@@ -34,16 +35,10 @@ type Conversions struct {
 // ShapeOf returns the shape of a type.
 func ShapeOf(t arrow.DataType, c Conversions) *Shape {
 	s := &Shape{Kind: kindOf(t), of: t}
-	switch {
-	case c.ParseJSON && types.IsJSONB(t):
+	if c.ParseJSON && types.IsJSONB(t) {
 		s.Kind = "document"
-	case !c.NativeTimes: // the others are text
-	case t.ID() == arrow.DATE32:
-		s.Kind = "date"
-	case t.ID() == arrow.TIMESTAMP && types.HasZone(t):
-		s.Kind = "instant"
-	case t.ID() == arrow.TIMESTAMP:
-		s.Kind = "datetime"
+	} else if c.NativeTimes {
+		s.Kind = cmp.Or(nativeKindOf(t), s.Kind)
 	}
 	for i, child := range types.Children(t) {
 		s.Children = append(s.Children, ShapeOf(child, c))
@@ -74,6 +69,19 @@ func kindOf(t arrow.DataType) string {
 		return "json"
 	}
 	return "other"
+}
+
+// nativeKindOf returns "" unless the type is a date or a timestamp.
+func nativeKindOf(t arrow.DataType) string {
+	switch {
+	case types.HasZone(t):
+		return "instant"
+	case t.ID() == arrow.TIMESTAMP:
+		return "datetime"
+	case t.ID() == arrow.DATE32:
+		return "date"
+	}
+	return ""
 }
 
 // IsOnlyText reports whether Python has the values of a type, such as date, only in their text form.

@@ -163,7 +163,7 @@ func (b *builder) target(ctx context.Context, n *planner.Node, l *lane, to map[i
 		KeepsDuplicates: b.opt.tap == nil && (spec.Publishes() || slices.ContainsFunc(n.Consumers, publishes)),
 		External: func(f func(context.Context, connectors.Env, connectors.SharedClientFunc) error) error {
 			defer progressed()
-			if spec.Call != nil {
+			if spec.FunctionID() != "" {
 				defer b.pacer.startCall(spec.ID)()
 			}
 			ctx := udf.WithJournal(ctx, b.set.journal, max(b.manifest.Epoch, uint64(l.passed)))

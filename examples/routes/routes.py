@@ -1,0 +1,19 @@
+"""Finds quiet spells: more than six hours between two consecutive flights of a route."""
+
+from datetime import datetime, timedelta
+
+QUIET = timedelta(hours=6)  # the longest gap that is not reported
+
+
+def spells(route, flight):
+    """Compares each flight with the route's previous one. Flights arrive in the order of their dates."""
+    last = datetime.fromisoformat(route.state["last"]) if route.state else None
+    if flight is None:  # the input has ended, so the last spell stays open
+        route.state.clear()
+        yield {"quiet_from": last, "resumed_at": None, "gap_minutes": None}
+        return
+    if last is None:
+        route.timer = datetime.max
+    elif flight.date - last > QUIET:
+        yield {"quiet_from": last, "resumed_at": flight.date, "gap_minutes": (flight.date - last) // timedelta(minutes=1)}
+    route.state["last"] = flight.date.isoformat()

@@ -1,0 +1,77 @@
+package udf
+
+import (
+	"context"
+	"time"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/arrow/vector"
+	"github.com/sabot-stream/sabot/internal/base"
+)
+
+// BatchHandler runs a process function elsewhere, for many keys at once. Unlike a RowHandler, it gets the state
+// with the rows, and keeps nothing. It is safe for concurrent use.
+type BatchHandler interface {
+	Code
+	// Advance makes some of the calls that are left in a batch, and records their effects there. Each key gets
+	// its rows in order. Its timer fires before a row with a later time, and at the end if it is before
+	// KeyedBatch.Until. A call that fails has no effect, except that its row or timer is gone.
+	Advance(context.Context, *KeyedBatch) error
+}
+
+// MaxStateBytes limits the JSON of a key's state.
+const MaxStateBytes = 1 << 20
+
+// KeyedInput describes the batches of one operator. It is immutable.
+type KeyedInput struct {
+	Keys, Columns []arrow.Field
+	Results       []arrow.Field
+	LocalTime     bool          // times belong to a timestamp without a zone
+	TTL           time.Duration // a state is empty once it has had no call for this long; 0: never
+}
+
+// KeyedBatch has the work for some keys, and collects its effects.
+type KeyedBatch struct {
+	*KeyedInput
+	KeyValues []vector.Vector // has a row for each of States
+	Values    []vector.Vector // of Columns
+	Times     []int64         // of the rows, as base.Time; nil: all have Now
+	Now       base.Time
+	// Until is base.NoTime if no timer fires after the rows. With base.EndOfTime, a key's timer fires only once.
+	Until base.Time
+
+	States []KeyState
+	Done   int // the number of States that have no calls left
+	// OneByOne is set by the handler, once it must find out which call is at fault.
+	OneByOne bool
+
+	Output   *vector.Builder // of Results
+	Emitters []int32         // for each row of Output, the index of its key
+	Failures []KeyFailure
+}
+
+// KeyState is a key's part of a KeyedBatch.
+type KeyState struct {
+	Rows     []int32 // that are left
+	State    string  // a JSON object; empty if it has no members
+	Used     base.Time
+	Timer    base.Time // base.NoTime: none
+	IsCalled bool      // a call has succeeded
+}
+
+// KeyFailure is a call that has failed.
+type KeyFailure struct {
+	Key    int32
+	Row    int32     // -1 for a timer
+	At     base.Time // of that timer
+	Reason string
+}
+
+// TimeOf returns the time of a row.
+func (b *KeyedBatch) TimeOf(row int32) base.Time {
+	if b.Times == nil {
+		return b.Now
+	}
+	return base.Time(b.Times[row])
+}

@@ -1,0 +1,201 @@
+"""Runs a process function. See process.go for its requests."""
+
+import collections
+import functools
+import inspect
+import json
+import time
+from datetime import datetime, timedelta
+
+from .function import compile_body
+from .usercode import SLICE_SECONDS, describe, load_handler
+from .values import EPOCH, NAIVE_EPOCH, decoder, encoder, nullable
+
+MICROSECOND = timedelta(microseconds=1)
+MAX_RESPONSE_ROWS = 8192
+MAX_RESPONSE_STATE = 4 << 20  # bytes
+
+
+def row_class(title, names):
+    """Returns a tuple with an attribute and an item for each name, which need not be an identifier."""
+    fields = collections.namedtuple(title, [f"f{i}" for i in range(len(names))])
+    index = {name: i for i, name in enumerate(names)}
+    members = {name: getattr(fields, f"f{i}") for name, i in index.items() if not name.startswith("__")}
+    members.update(
+        __slots__=(),
+        __getitem__=lambda row, at: tuple.__getitem__(row, index[at] if isinstance(at, str) else at),
+        __repr__=lambda row: f"{title}({', '.join(f'{n}={v!r}' for n, v in zip(names, row))})",
+        _asdict=lambda row: dict(zip(names, row)),
+    )
+    return type(title, (tuple,), members)
+
+
+def rows_of(shape):
+    """Returns a function from the JSON values of a row to its Python object."""
+    make = functools.partial(tuple.__new__, row_class("Row", shape.get("names", [])))
+    conversions = [(i, d) for i, d in enumerate(map(decoder, shape.get("children", []))) if d is not None]
+    if not conversions:
+        return make
+
+    def convert(values):
+        values = list(values)
+        for i, decode in conversions:
+            if values[i] is not None:
+                values[i] = decode(values[i])
+        return make(values)
+
+    return convert
+
+
+class Key:
+    """The first argument of a process function. The columns of PARTITION BY are its items and attributes."""
+
+    __slots__ = ("state", "input_ended", "_runner", "_values", "_now", "_timer")
+
+    def __getattr__(self, name):
+        if name.startswith("_") and name in Key.__slots__:
+            raise AttributeError(name)
+        try:
+            return self[name]
+        except KeyError:
+            raise AttributeError(f"the key has no column {name!r}") from None
+
+    def __getitem__(self, name):
+        return self._runner.key_of(self._values)[name]
+
+    def __repr__(self):
+        return "Key" + repr(self._runner.key_of(self._values))[len("Row"):]
+
+    @property
+    def now(self):
+        """The time of the row, or the time for which the timer was set."""
+        return self._runner.epoch + timedelta(0, 0, self._now)
+
+    @property
+    def timer(self):
+        return None if self._timer is None else self._runner.epoch + timedelta(0, 0, self._timer)
+
+    @timer.setter
+    def timer(self, at):
+        if at is not None and not isinstance(at, datetime):
+            raise TypeError(f"key.timer must be a datetime or None, not {type(at).__name__}")
+        self._timer = None if at is None else (at - (EPOCH if at.tzinfo else NAIVE_EPOCH)) // MICROSECOND
+
+
+def not_json(value):
+    hint = ": store its isoformat()" if hasattr(value, "isoformat") else ""
+    raise TypeError(f"key.state can hold only JSON values, not {type(value).__name__}{hint}")
+
+
+def state_encoder():
+    """Returns json.dumps for a state. The public function builds an encoder for each call, which triples its cost."""
+    if json.encoder.c_make_encoder is None:
+        return json.JSONEncoder(default=not_json, separators=(",", ":"), allow_nan=False).encode
+    parts = json.encoder.c_make_encoder(
+        None, not_json, json.encoder.encode_basestring_ascii, None, ":", ",", False, False, False)
+    return lambda state: "".join(parts(state, 0))
+
+
+class Runner:
+    def __init__(self, definition):
+        handler = definition["handler"]
+        if handler["name"]:
+            self.code = load_handler(handler)
+            try:
+                inspect.signature(self.code).bind("key", "row")
+            except TypeError as e:
+                raise TypeError(f"{handler['name']} must take the arguments key and row: {e}") from None
+        else:
+            self.code = compile_body(definition["name"], ["key", "row"], definition["body"])
+        self.key_of, self.row_of = rows_of(definition["keys"]), rows_of(definition["columns"])
+        self.names = definition["result"].get("names", [])
+        self.encoders = [nullable(encoder(c)) for c in definition["result"].get("children", [])]
+        self.epoch = NAIVE_EPOCH if definition["local"] else EPOCH
+        self.ttl, self.max_state = definition["ttl"], definition["max_state"]
+        self.load, self.dump = json.JSONDecoder().raw_decode, state_encoder()
+
+    def encode(self, row):
+        if isinstance(row, dict):
+            missing = [name for name in self.names if name not in row]
+            if missing:
+                raise ValueError(f"the yielded row lacks the column {missing[0]!r}")
+            values = [row[name] for name in self.names]
+        elif isinstance(row, (tuple, list)) and not hasattr(row, "_asdict"):
+            if len(row) != len(self.names):
+                raise ValueError(f"the yielded row has {len(row)} values, not {len(self.names)}")
+            values = row
+        elif all(hasattr(row, name) for name in self.names):
+            values = [getattr(row, name) for name in self.names]
+        else:
+            raise TypeError(f"a row must be a dict with the columns {', '.join(self.names)}, not {row!r:.60}")
+        return [encode(v) for encode, v in zip(self.encoders, values)]
+
+    def collect(self, rows, index, output):
+        """Appends the rows that a call yields or returns."""
+        if isinstance(rows, (dict, str, bytes)) or not hasattr(rows, "__iter__"):
+            raise TypeError(f"a process function must yield its rows, but has returned {rows!r:.60}")
+        for row in rows:
+            try:
+                output.append((index, self.encode(row)))
+            except Exception as e:
+                if inspect.isgenerator(rows):
+                    rows.throw(e)  # so that the traceback shows the yield
+                raise
+
+    def invoke(self, key, state, values, index, output):
+        """Makes one call, and returns the new state. Values is None for the timer.
+
+        Each call parses the stored text. That undoes a failed call, and keeps results independent of batches.
+        """
+        key.state = self.load(state)[0] if state else {}
+        rows = self.code(key, None if values is None else self.row_of(values))
+        if rows is not None:
+            self.collect(rows, index, output)
+        if values is None and key._timer is not None and key._timer <= key._now:
+            raise ValueError(f"the timer has fired at {key.now}, so its next time must be later than that")
+        if not isinstance(key.state, dict):
+            raise TypeError(f"key.state must remain a dict, not {type(key.state).__name__}")
+        state = self.dump(key.state) if key.state else ""
+        if len(state) > self.max_state:
+            raise ValueError(f"key.state has {len(state)} bytes as JSON, and the limit is {self.max_state}")
+        return state
+
+    def call(self, request):
+        until, ended, times = request["until"], request["ended"], request["times"]
+        rows = list(zip(*request["columns"]))
+        invoke, ttl, clock = self.invoke, self.ttl, time.monotonic
+        deadline = 0 if request["single"] else clock() + SLICE_SECONDS
+        states, output, failures, state_bytes, first = [], [], [], 0, 0
+        key = Key()
+        key._runner, key.input_ended = self, ended
+        for index, (key._values, (state, used, timer, count)) in enumerate(zip(zip(*request["keys"]), request["states"])):
+            taken, is_called, has_fired, is_full = 0, False, False, False
+            while True:
+                if timer is not None and timer < (times[first + taken] if taken < count else until):
+                    if ended and has_fired:
+                        break
+                    now, values = timer, None
+                elif taken < count:
+                    now, values = times[first + taken], rows[first + taken]
+                else:
+                    break
+                if is_full:
+                    states.append((state if is_called else None, used, timer, taken))
+                    return index, states, output, failures
+                if values is None:
+                    timer, has_fired = None, True
+                else:
+                    taken += 1
+                key._now, key._timer, emitted = now, timer, len(output)
+                try:
+                    state = invoke(key, "" if ttl and state and now - used >= ttl else state, values, index, output)
+                    timer, used, is_called = key._timer, now if used is None else max(used, now), True
+                except (Exception, SystemExit) as e:
+                    del output[emitted:]
+                    failures.append((index, -1 if values is None else taken - 1, now, describe(e)))
+                is_full = clock() > deadline or len(output) > MAX_RESPONSE_ROWS
+            states.append((state if is_called else None, used, timer, taken))
+            first, state_bytes = first + count, state_bytes + len(state)
+            if is_full or state_bytes > MAX_RESPONSE_STATE:
+                break
+        return len(states), states, output, failures
