@@ -10,7 +10,7 @@ export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath -tags=disable_grpc_module
 	-gcflags=all=-dwarf=false '-gcflags=$(ARROW_KERNELS)=-dwarf=false -N -l' '-toolexec=env GOGC=400'
 
 .PHONY: help install run flights ui routes live lakehouse test race lint fmt build bench bench-pebble bench-flink minio versitygw azurite kafka \
-	iceberg-catalog kinesis terraform providers moto duckdb tpch proto clean image release lambda lambda-local rie
+	iceberg-catalog kinesis terraform providers moto duckdb tpch proto clean image release lambda lambda-local rie uv
 .PHONY: goflags flakes test-integration test-full test-all fuzz integration-tools full-tools postgres helm kubernetes sql-clients jdbc
 .PHONY: wheel python-packages python-tools
 .PHONY: iceberg-readers iceberg-writers postgres18 mysql mariadb
@@ -115,7 +115,7 @@ integration-tools: python-packages
 	@.ci/need curl curl
 
 full-tools: integration-tools helm python-tools $(if $(SABOT_VERSITYGW),,versitygw) $(if $(SABOT_AZURITE),,azurite)
-full-tools: $(if $(SABOT_KINESIS),,kinesis) $(if $(SABOT_MOTO),,moto) $(if $(SABOT_RIE),,rie)
+full-tools: $(if $(SABOT_KINESIS),,kinesis) $(if $(SABOT_MOTO),,moto) $(if $(SABOT_RIE),,rie) $(if $(SABOT_UV),,uv)
 full-tools: $(if $(SABOT_SQL_CLIENTS),,sql-clients) $(if $(SABOT_JDBC),,jdbc)
 full-tools: $(if $(SABOT_ICEBERG_CATALOG),,iceberg-catalog) $(if $(SABOT_ICEBERG_WRITERS),,iceberg-writers)
 full-tools: $(if $(SABOT_PROVIDERS),,providers) $(if $(SABOT_KUBERNETES),,kubernetes)
@@ -185,11 +185,25 @@ docs: .tools/mkdocs/installed ## build the documentation as a searchable site in
 	@touch $@
 
 # Only for this target: make lambda without JOB is for job files.
-image: JOB = ./examples/flights
+image: JOB = $(if $(PYTHON_JOB),./cmd/sabot,./examples/flights)
+image: $(if $(PYTHON_JOB),$(if $(SABOT_UV),,uv))
 
-image: ## make a container image of a job, without Docker: make image JOB=./examples/flights PUSH=ghcr.io/me/flights:1
-	@cd deploy && $(GO) run ./cmd/image -dir .. -output $(CURDIR)/bin/image/$(notdir $(JOB)) $(if $(PUSH),-push $(PUSH)) \
-		$(if $(ARCH),-platforms linux/$(ARCH)) $(JOB)
+image: ## make a container image of a job, without Docker: make image JOB=./examples/flights PUSH=ghcr.io/me/flights:1, or PYTHON_JOB=FOLDER
+	@cd deploy && $(GO) run ./cmd/image -dir .. -output $(CURDIR)/bin/image/$(notdir $(or $(PYTHON_FOLDER),$(JOB))) \
+		$(if $(PUSH),-push $(PUSH)) $(if $(ARCH),-platforms linux/$(ARCH)) $(if $(PYTHON_JOB),$(PYTHON_FLAGS)) $(JOB)
+
+# Not every shell expands the tilde in PYTHON_JOB=~/fraud.
+PYTHON_FOLDER = $(abspath $(patsubst ~/%,$(HOME)/%,$(PYTHON_JOB)))
+PYTHON_FLAGS = -python $(PYTHON_FOLDER) -include '$(PYTHON_FILES)' -uv $(or $(SABOT_UV),$(CURDIR)/.tools/uv/bin/uv) \
+	$(if $(DEBIAN_MIRROR),-debian $(DEBIAN_MIRROR))
+
+UV_VERSION = 0.14.0
+
+uv: .tools/uv/bin/uv ## install uv, which installs a job's requirements into its image; needs Python
+
+.tools/uv/bin/uv:
+	python3 -m venv .tools/uv
+	.tools/uv/bin/pip install -q --disable-pip-version-check uv==$(UV_VERSION)
 
 release: ## build the files of a release in bin/release; with PUSH=ghcr.io/sabot-stream/sabot also the image
 	@rm -rf bin/release

@@ -36,6 +36,7 @@ func TestKubernetes(t *testing.T) {
 	// Without nodes, pods never become ready.
 	w.write("modules/kubernetes/nodes_override.tf", `resource "helm_release" "job" { wait = false }`)
 	w.write(folder+"/copy.tf", read(t, "testdata/kubernetes/copy.tf"))
+	w.write(folder+"/cities.tf", read(t, "testdata/kubernetes/cities.tf"))
 	settings := w.settings("kubernetes", "kms_key="+key, "permissions_boundary="+boundary)
 	all := w.deploy(folder, settings...)
 	bucket := bucketOf(t, all)
@@ -61,6 +62,11 @@ func TestKubernetes(t *testing.T) {
 	leader.stop()
 	standby.probe(standby.ReadinessProbe, http.StatusOK)
 	worker.probe(worker.LivenessProbe, http.StatusOK)
+
+	python := &kubelet{apiServer: api, release: "cities", program: pythonImage(t), identity: eks.env}
+	_, worker = python.runJob()
+	w.aws.s3("PUT", bucket+"/orders/1.jsonl", misspelledOrder)
+	w.aws.checkRows(worker.process, bucket, "corrected/", correctedOrder)
 
 	jobFile := &kubelet{apiServer: api, release: "copy", program: build(t, "../cmd/sabot"), identity: eks.env}
 	leader, worker = jobFile.runJob()

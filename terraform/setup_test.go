@@ -170,6 +170,7 @@ func (w workspace) settings(example string, variables ...string) (args []string)
 	needed := map[string][]string{
 		"lambda":     {"package=" + zip},
 		"ecs":        {image},
+		"python":     {image},
 		"kubernetes": {image, "cluster=test"},
 	}
 	for _, v := range append(needed[example], variables...) {

@@ -21,6 +21,9 @@ const user = 65532
 // zones is the path of the time zone database, for ZONEINFO.
 const zones = "usr/share/zoneinfo.zip"
 
+// roots is the path of the root certificates.
+const roots = "etc/ssl/certs/ca-certificates.crt"
+
 // base returns the files that a static program expects: root certificates, time zones, a user, and
 // folders to write to.
 func base() ([]files.File, error) {
@@ -35,7 +38,7 @@ func base() ([]files.File, error) {
 			Body: fmt.Appendf(nil, "root:x:0:0::/:/sbin/nologin\nsabot:x:%d:%d::/data:/sbin/nologin\n", user, user)},
 		files.Dir("etc/ssl"),
 		files.Dir("etc/ssl/certs"),
-		{Path: "etc/ssl/certs/ca-certificates.crt", Mode: 0o644, Body: certificates()},
+		{Path: roots, Mode: 0o644, Body: certificates()},
 		{Path: "data", Mode: fs.ModeDir | 0o755, Owner: user},
 		{Path: "tmp", Mode: fs.ModeDir | fs.ModeSticky | 0o777},
 		files.Dir("usr"),

@@ -6,6 +6,11 @@
 //
 // Users should need only Go to deploy a job. Docker needs a daemon, and builders such as ko take
 // minutes to compile. The root certificates come from a Go module, so newer ones need a new image.
+//
+// An image with Python has three more layers: Debian's interpreter, the job's requirements, and its
+// code. The SBOM omits them, but scanners find the metadata of both kinds of package. Debian's
+// archive, unlike a base image, needs no registry, and brings neither a shell nor a package manager.
+// These images change whenever Debian or the package index has a newer version.
 package image
 
 import (
@@ -13,6 +18,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"time"
 
 	v1 "github.com/google/go-containerregistry/pkg/v1"
 	"github.com/google/go-containerregistry/pkg/v1/empty"
@@ -37,6 +43,11 @@ type Image struct {
 
 // New returns the image of a program, given its executables for all platforms.
 func New(name string, programs ...program.Program) (*Image, error) {
+	return assemble(name, programs, func(image v1.Image, _ string) (v1.Image, error) { return image, nil })
+}
+
+// assemble passes the image of each architecture through extend, and returns their index.
+func assemble(name string, programs []program.Program, extend func(v1.Image, string) (v1.Image, error)) (*Image, error) {
 	common, err := base()
 	if err != nil {
 		return nil, err
@@ -47,8 +58,11 @@ func New(name string, programs ...program.Program) (*Image, error) {
 			return nil, fmt.Errorf("%s is a program for %s: images need linux", p.Path, p.OS)
 		}
 		one, err := single(name, p, common)
+		if err == nil {
+			one, err = extend(one, p.Arch)
+		}
 		if err != nil {
-			return nil, fmt.Errorf("make the image of %s: %w", p.Path, err)
+			return nil, fmt.Errorf("make the image for %s: %w", p.Arch, err)
 		}
 		list, err := sbomArtifact(p, one)
 		if err != nil {
@@ -81,7 +95,7 @@ func single(name string, p program.Program, common []files.File) (v1.Image, erro
 	}
 	var layers []v1.Layer
 	for _, content := range [][]files.File{common, own} {
-		l, err := layer(content, p)
+		l, err := layer(content, p.Time)
 		if err != nil {
 			return nil, err
 		}
@@ -119,9 +133,9 @@ func labels(name string, p program.Program) map[string]string {
 	return l
 }
 
-func layer(content []files.File, p program.Program) (v1.Layer, error) {
+func layer(content []files.File, modified time.Time) (v1.Layer, error) {
 	var b bytes.Buffer
-	if err := files.Tar(&b, p.Time, content); err != nil {
+	if err := files.Tar(&b, modified, content); err != nil {
 		return nil, err
 	}
 	open := func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(b.Bytes())), nil }

@@ -2,6 +2,7 @@ package image
 
 import (
 	"encoding/json"
+	"fmt"
 	"io"
 	"log"
 	"net/http/httptest"
@@ -54,6 +55,13 @@ func digest(t *testing.T, of interface{ Digest() (v1.Hash, error) }) v1.Hash {
 func TestImagesAreReproducible(t *testing.T) {
 	if first, second := digest(t, hello(t).Index), digest(t, hello(t).Index); first != second {
 		t.Errorf("two builds have the digests %s and %s", first, second)
+	}
+}
+
+func TestChartRunsAsTheImagesUser(t *testing.T) {
+	text, err := os.ReadFile("../helm/sabot/templates/_helpers.tpl")
+	if err != nil || !strings.Contains(string(text), fmt.Sprintf("runAsUser: %d\n", user)) {
+		t.Errorf("the chart does not run as user %d: %v", user, err)
 	}
 }
 

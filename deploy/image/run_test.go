@@ -1,11 +1,8 @@
 package image
 
 import (
-	"archive/tar"
 	"encoding/json"
-	"errors"
 	"fmt"
-	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -14,7 +11,6 @@ import (
 	"testing"
 
 	v1 "github.com/google/go-containerregistry/pkg/v1"
-	"github.com/google/go-containerregistry/pkg/v1/mutate"
 	"github.com/google/go-containerregistry/pkg/v1/partial"
 )
 
@@ -24,10 +20,6 @@ const maxSize = 50 << 20
 // The image of an example runs the whole job in a container, as its unprivileged user and with a
 // read-only root. A run on the host gives the same results.
 func TestFlightsInContainer(t *testing.T) {
-	runc, err := exec.LookPath("runc")
-	if err != nil || os.Getuid() != 0 {
-		t.Fatal("containers need runc (Debian's package runc) and root")
-	}
 	flights := compiled(t, "../..", "./examples/flights", "linux/"+runtime.GOARCH)
 	made, err := New("flights", flights)
 	if err != nil {
@@ -38,26 +30,17 @@ func TestFlightsInContainer(t *testing.T) {
 		t.Errorf("the image has %d MB, want at most %d", size>>20, maxSize>>20)
 	}
 
-	bundle, data := t.TempDir(), t.TempDir()
-	extract(t, image, filepath.Join(bundle, "rootfs"))
+	c := newContainer(t, image)
 	input, err := os.ReadFile("../../testdata/flights.parquet")
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := os.WriteFile(filepath.Join(data, "flights.parquet"), input, 0o644); err != nil {
+	if err := os.WriteFile(filepath.Join(c.data, "flights.parquet"), input, 0o644); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.Chown(data, user, user); err != nil {
-		t.Fatal(err)
-	}
-	configure(t, image, bundle, data, "--input", "flights.parquet")
-	id := fmt.Sprintf("sabot-test-%d", os.Getpid())
-	inside, err := exec.CommandContext(t.Context(), runc, "--root", t.TempDir(), "run", "--bundle", bundle, id).CombinedOutput()
-	if err != nil {
-		t.Fatalf("%v\n%s", err, inside)
-	}
+	inside := c.run("--input", "flights.parquet")
 
-	outside := exec.CommandContext(t.Context(), flights.Path, "--input", filepath.Join(data, "flights.parquet"))
+	outside := exec.CommandContext(t.Context(), flights.Path, "--input", filepath.Join(c.data, "flights.parquet"))
 	outside.Dir = t.TempDir()
 	want, err := outside.Output()
 	if err != nil {
@@ -65,10 +48,44 @@ func TestFlightsInContainer(t *testing.T) {
 	}
 	// The first line has the number of checkpoints, which depends on the speed.
 	_, wantTable, _ := strings.Cut(string(want), "\n")
-	first, table, _ := strings.Cut(string(inside), "\n")
+	first, table, _ := strings.Cut(inside, "\n")
 	if !strings.Contains(first, "read 150,000 rows") || table != wantTable {
 		t.Errorf("the container printed:\n%s\nwant:\n%s", inside, want)
 	}
+}
+
+// container runs commands in an image.
+type container struct {
+	t      *testing.T
+	image  v1.Image
+	bundle string
+	data   string // mounted at /data
+}
+
+func newContainer(t *testing.T, image v1.Image) container {
+	t.Helper()
+	if _, err := exec.LookPath("runc"); err != nil || os.Getuid() != 0 {
+		t.Fatal("containers need runc (Debian's package runc) and root")
+	}
+	c := container{t: t, image: image, bundle: t.TempDir(), data: t.TempDir()}
+	extract(t, image, filepath.Join(c.bundle, "rootfs"))
+	if err := os.Chown(c.data, user, user); err != nil {
+		t.Fatal(err)
+	}
+	return c
+}
+
+// run passes arguments to the entry point, and returns its output.
+func (c container) run(args ...string) string {
+	c.t.Helper()
+	configure(c.t, c.image, c.bundle, c.data, args...)
+	id := fmt.Sprintf("sabot-test-%d", os.Getpid())
+	cmd := exec.CommandContext(c.t.Context(), "runc", "--root", c.t.TempDir(), "run", "--bundle", c.bundle, id)
+	out, err := cmd.CombinedOutput()
+	if err != nil {
+		c.t.Fatalf("%q: %v\n%s", args, err, out)
+	}
+	return string(out)
 }
 
 func only(t *testing.T, made *Image) v1.Image {
@@ -99,33 +116,29 @@ func compressed(t *testing.T, image v1.Image) (size int64) {
 // extract writes the files of an image to a folder.
 func extract(t *testing.T, image v1.Image, root string) {
 	t.Helper()
-	content := mutate.Extract(image)
-	defer content.Close()
-	for r := tar.NewReader(content); ; {
-		h, err := r.Next()
-		if errors.Is(err, io.EOF) {
-			return
-		}
+	layers, err := image.Layers()
+	if err == nil {
+		err = os.MkdirAll(root, 0o755)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, l := range layers {
+		content, err := l.Uncompressed()
 		if err != nil {
 			t.Fatal(err)
 		}
-		path := filepath.Join(root, h.Name)
-		if h.Typeflag == tar.TypeDir {
-			err = os.MkdirAll(path, 0o755)
-		} else if err = os.MkdirAll(filepath.Dir(path), 0o755); err == nil { // upper layers come first
-			var body []byte
-			if body, err = io.ReadAll(r); err == nil {
-				err = os.WriteFile(path, body, h.FileInfo().Mode())
-			}
-		}
-		if err != nil {
-			t.Fatal(err)
+		defer content.Close()
+		cmd := exec.Command("tar", "-x", "-C", root)
+		cmd.Stdin = content
+		if out, err := cmd.CombinedOutput(); err != nil {
+			t.Fatalf("unpack a layer: %v\n%s", err, out)
 		}
 	}
 }
 
 // configure writes the configuration of a container that runs the image as Kubernetes would: without
-// capabilities, and with a read-only root. Only data can be written to.
+// capabilities, and with a read-only root. Only data and /tmp can be written to.
 func configure(t *testing.T, image v1.Image, bundle, data string, args ...string) {
 	t.Helper()
 	config, err := partial.ConfigFile(image)
@@ -149,6 +162,7 @@ func configure(t *testing.T, image v1.Image, bundle, data string, args ...string
 		"root": object{"path": "rootfs", "readonly": true},
 		"mounts": []object{
 			{"destination": "/proc", "type": "proc", "source": "proc"},
+			{"destination": "/tmp", "type": "tmpfs", "source": "tmpfs"},
 			{"destination": "/data", "type": "bind", "source": data, "options": []string{"rbind", "rw"}},
 		},
 		"linux": object{"namespaces": []object{{"type": "pid"}, {"type": "mount"}, {"type": "network"}, {"type": "ipc"}}},

@@ -3,6 +3,7 @@
 //
 //	go run ./cmd/image -dir .. -output ../bin/image/flights ./examples/flights
 //	go run ./cmd/image -dir ~/words -push ghcr.io/me/words:1 .
+//	go run ./cmd/image -dir .. -python ~/fraud -push ghcr.io/me/fraud:1 ./cmd/sabot
 package main
 
 import (
@@ -34,6 +35,11 @@ func run(ctx context.Context, args []string) error {
 	platforms := flags.String("platforms", "linux/amd64,linux/arm64", "platforms of the image")
 	output := flags.String("output", "", "`folder` for an OCI layout")
 	push := flags.String("push", "", "registry, name and tag to push to, such as ghcr.io/me/flights:1")
+	var python image.Python
+	flags.StringVar(&python.Folder, "python", "", "`folder` of a job whose Python code and requirements.txt to add")
+	include := flags.String("include", "", "`patterns` of more files in that folder than *.sql and *.py, separated by spaces")
+	flags.StringVar(&python.Mirror, "debian", image.DebianMirror, "`URL` of the mirror that supplies Python")
+	flags.StringVar(&python.UV, "uv", "uv", "`program` that installs the requirements")
 	flags.Usage = func() {
 		fmt.Fprint(flags.Output(), "usage: image [flags] PACKAGE\n\n")
 		flags.PrintDefaults()
@@ -47,7 +53,11 @@ func run(ctx context.Context, args []string) error {
 	if *output == "" && *push == "" {
 		return errors.New("set -output, -push or both")
 	}
-	made, err := build(ctx, *dir, flags.Arg(0), strings.Split(*platforms, ","))
+	if *include != "" && python.Folder == "" {
+		return errors.New("-include needs -python")
+	}
+	python.Include = strings.Fields(*include)
+	made, err := build(ctx, *dir, flags.Arg(0), strings.Split(*platforms, ","), python)
 	if err != nil {
 		return err
 	}
@@ -68,7 +78,7 @@ func run(ctx context.Context, args []string) error {
 	return nil
 }
 
-func build(ctx context.Context, dir, pkg string, platforms []string) (*image.Image, error) {
+func build(ctx context.Context, dir, pkg string, platforms []string, python image.Python) (*image.Image, error) {
 	name, err := program.Name(ctx, dir, pkg)
 	if err != nil {
 		return nil, err
@@ -86,6 +96,9 @@ func build(ctx context.Context, dir, pkg string, platforms []string) (*image.Ima
 			return nil, err
 		}
 		programs = append(programs, p)
+	}
+	if python.Folder != "" {
+		return image.NewPython(ctx, python, name, programs...)
 	}
 	return image.New(name, programs...)
 }
