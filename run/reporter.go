@@ -68,7 +68,8 @@ func runWithEvents(ctx context.Context, job *sabot.Job, opt Options, log *events
 				cancel()
 			}
 		})
-		every(ctx, logInterval, rates(stats, onChange(func(l progressLine) { log.Progress(l.String(), l.RowsIn, l.Epoch) })))
+		show := func(l progressLine) { log.Progress(l.String(), l.RowsIn, l.Epoch) }
+		every(ctx, logInterval, rates(stats, onChange(show)))
 	})
 	log.Result(name, res.RowsRead, res.Epoch)
 	return res, err

@@ -18,7 +18,7 @@ func pythonVersion(version string) (string, error) {
 	}
 	m := goVersion.FindStringSubmatch(version)
 	if m == nil {
-		return "", fmt.Errorf("the version %s has no equivalent in Python: use a tag such as v1.2.3 or v1.2.3-rc.1", version)
+		return "", fmt.Errorf("version %s has no equivalent in Python: use a tag such as v1.2.3-rc.1", version)
 	}
 	converted, stage, number, committed, commit, dirty := m[1], m[2], m[3], m[4], m[5], m[6]
 	converted += map[string]string{"alpha": "a", "beta": "b", "rc": "rc"}[stage] + number

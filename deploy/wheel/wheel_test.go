@@ -46,7 +46,8 @@ func TestWheelOfEachPlatform(t *testing.T) {
 		p := program.Program{Name: "sabot", Path: standIn, Version: "v1.2.3", Info: &debug.BuildInfo{}}
 		p.OS, p.Arch, _ = strings.Cut(platform, "/")
 		name, content, err := Build("../..", p)
-		if err != nil || !strings.HasPrefix(name, "sabot_stream-1.2.3-py3-none-") || !strings.HasSuffix(name, tag+".whl") {
+		isNamed := strings.HasPrefix(name, "sabot_stream-1.2.3-py3-none-") && strings.HasSuffix(name, tag+".whl")
+		if err != nil || !isNamed {
 			t.Fatalf("%s: got %s, %v", platform, name, err)
 		}
 		z, err := zip.NewReader(bytes.NewReader(content), int64(len(content)))
@@ -64,7 +65,8 @@ func TestWheelOfEachPlatform(t *testing.T) {
 		var want strings.Builder
 		for _, f := range z.File[:len(z.File)-1] {
 			sum := sha256.Sum256(read(f.Name))
-			fmt.Fprintf(&want, "%s,sha256=%s,%d\n", f.Name, base64.RawURLEncoding.EncodeToString(sum[:]), f.UncompressedSize64)
+			hash := base64.RawURLEncoding.EncodeToString(sum[:])
+			fmt.Fprintf(&want, "%s,sha256=%s,%d\n", f.Name, hash, f.UncompressedSize64)
 			if isExecutable := f.Mode() == 0o755; isExecutable != (f.Name == "sabot_stream/bin/sabot") {
 				t.Errorf("%s has the mode %v", f.Name, f.Mode())
 			}

@@ -33,7 +33,7 @@ running: set[Process] = set()
 
 
 def environment() -> dict[str, str]:
-    """Returns the variables with which the program runs handlers in this interpreter, unless the user has chosen one."""
+    """Returns the program's variables. It runs handlers in this interpreter, unless the user has chosen another."""
     return {**os.environ, "SABOT_PYTHON": os.environ.get("SABOT_PYTHON") or sys.executable}
 
 

@@ -115,7 +115,8 @@ def test_failure_in_the_background(db, sell, caplog, eventually):
 def test_handlers_run_in_this_interpreter(db, capsys):
     Path("handlers.py").write_text("import sys\ndef where(n):\n    print('hello', end='')\n    return sys.prefix\n")
     Path("in.csv").write_text("n\n1\n")
-    Path("j.sql").write_text("""CREATE FUNCTION prefix(n bigint) RETURNS text LANGUAGE python WITH (handler = 'handlers:where');
+    Path("j.sql").write_text("""CREATE FUNCTION prefix(n bigint) RETURNS text
+          LANGUAGE python WITH (handler = 'handlers:where');
         CREATE TABLE printed WITH (connector = 'stdout');
         INSERT INTO printed SELECT prefix(n) FROM 'in.csv'""")
     assert db.run("j.sql").rows_read == 1

@@ -19,4 +19,4 @@ def test_the_command_uses_its_own_interpreter(db):
     script = "create function f() returns text language python as $$ import sys; return sys.prefix $$; select f()"
     out = subprocess.check_output([shutil.which("sabot"), "sql", "--csv", "-c", script], env={"PATH": ""}, text=True)
     assert out == f"f\n{sys.prefix}\n"
-    assert subprocess.run([sys.executable, "-m", "sabot_stream", "sql", "-c", "selec"], capture_output=True).returncode == 2
+    assert subprocess.call([sys.executable, "-m", "sabot_stream", "sql", "-c", "selec"]) == 2

@@ -16,10 +16,10 @@ class Color(str, enum.Enum):
 
 def test_values_survive_the_round_trip(db):
     values = [
-        None, "", "-x", "it's; \\N \"ż\"\n$2", Color.RED, True, 1, -(2**40), 10**30, 0.1, float("-inf"), Decimal("-1.50"),
-        Decimal("1E+20"), b"\x00\xff", date(2026, 3, 1), time(1, 2, 3, 4), datetime(2026, 3, 1, 1, 2, 3, 4),
-        datetime(2026, 3, 1, tzinfo=timezone(timedelta(hours=2))), uuid.uuid4(), [1, None, 2**40], [1, 0.5],
-        ["NULL", 'a"\\,{', "", None], [b"\\"], [date(2026, 3, 1)],
+        None, "", "-x", "it's; \\N \"ż\"\n$2", Color.RED, True, 1, -(2**40), 10**30, 0.1, float("-inf"),
+        Decimal("-1.50"), Decimal("1E+20"), b"\x00\xff", date(2026, 3, 1), time(1, 2, 3, 4),
+        datetime(2026, 3, 1, 1, 2, 3, 4), datetime(2026, 3, 1, tzinfo=timezone(timedelta(hours=2))),
+        uuid.uuid4(), [1, None, 2**40], [1, 0.5], ["NULL", 'a"\\,{', "", None], [b"\\"], [date(2026, 3, 1)],
     ]
     table = db.sql("select " + ", ".join(f"${i + 1}" for i in range(len(values))), *values)
     assert [column[0].as_py() for column in table.columns] == values

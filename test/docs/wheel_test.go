@@ -123,7 +123,8 @@ func TestInitPython(t *testing.T) {
 		var script string
 		for line := range strings.Lines(text) {
 			// The environment has pytest, and pip takes seconds to find that out.
-			if command, ok := strings.CutPrefix(line, "    "); ok && (tier.IsFull() || command != "pip install pytest\n") {
+			command, isCommand := strings.CutPrefix(line, "    ")
+			if isCommand && (tier.IsFull() || command != "pip install pytest\n") {
 				script += command
 			}
 		}

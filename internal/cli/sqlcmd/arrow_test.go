@@ -63,8 +63,8 @@ func TestArrowOfASlice(t *testing.T) {
 				rows = append(rows, fmt.Sprintf("(%d, '%s'::%s), (%[1]d.5, null)", i, text, sql.TypeName(d.Type)))
 			}
 		}
-		query := "select x, row(i, x), case when i <> 1 then array[row(x)] end from (values " + strings.Join(rows, ", ") +
-			") as v(i, x) order by i"
+		query := "select x, row(i, x), case when i <> 1 then array[row(x)] end from (values " +
+			strings.Join(rows, ", ") + ") as v(i, x) order by i"
 		got := streams(t, query+";"+query+" offset 1 limit 3")
 		if want := strings.Join(strings.SplitAfter(got[0], ";\n")[1:4], ""); got[1] != want {
 			t.Errorf("%s: got\n%swant\n%s", d.Name, got[1], want)

@@ -27,9 +27,9 @@ func (r *Runner) bind(ctx context.Context, st sql.Statement, b Binding) (sql.Sta
 		return nil
 	})
 	if used != len(b.Values) {
-		return st, &sql.Error{File: st.File, Source: st.Source, Offset: st.Tree.Pos().Start, State: sqlstate.UndefinedParameter,
-			Message: fmt.Sprintf("the number of parameters in the last statement is %d, but that of the values is %d",
-				used, len(b.Values))}
+		const mismatch = "the number of parameters in the last statement is %d, but that of the values is %d"
+		return st, &sql.Error{File: st.File, Source: st.Source, Offset: st.Tree.Pos().Start,
+			State: sqlstate.UndefinedParameter, Message: fmt.Sprintf(mismatch, used, len(b.Values))}
 	}
 	prepared, err := r.Session.Prepare(ctx, "", st, b.Types)
 	if err != nil {
