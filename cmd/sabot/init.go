@@ -92,7 +92,7 @@ func (c initCmd) writePython(w io.Writer) error {
 	}
 	c.printCreated(w, files)
 	c.printRunHeading(w)
-	fmt.Fprintln(w, "    sabot run job.sql --until-idle")
+	fmt.Fprintf(w, "    sabot run job.%s --until-idle\n", c.Language)
 	fmt.Fprint(w, "\nTest it, in a virtual environment:\n\n    pip install pytest\n    pytest\n")
 	_, err = fmt.Fprintln(w, "\nREADME.md says how to read the results, change the code and deploy the job.")
 	return err

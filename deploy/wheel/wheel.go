@@ -1,6 +1,6 @@
 // Package wheel packs the sabot program and the module in the folder python into a reproducible Python wheel.
 //
-// It needs no Python. The layout follows PyPA's specification of the binary distribution format:
+// It needs no Python. The layout follows the specification of Python's binary distribution format:
 //
 //	sabot_stream/*.py, py.typed       the module
 //	sabot_stream/bin/sabot            the program, which the module and the console script run
@@ -26,7 +26,8 @@ import (
 	"github.com/sabot-stream/sabot/deploy/internal/program"
 )
 
-// module is also the name of the distribution, as file names spell it. PyPI's sabot is an unrelated package.
+// module is also the name of the distribution, as file names spell it. The name sabot belongs to
+// an unrelated package.
 const module = "sabot_stream"
 
 // platformTags has the tags of each platform. The program is static, so it runs with any C library. Go 1.26 needs
