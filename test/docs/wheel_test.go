@@ -138,10 +138,10 @@ func TestInitPython(t *testing.T) {
 	}
 	printed, err := in.shell(t.Context(), dir, "sabot init 'My orders' --python")
 	must(t, err)
-	follow(dir, printed, "Read all available input", "2 passed in")
+	follow(dir, printed, "Read all available input", "3 passed in")
 	readme, err := os.ReadFile(filepath.Join(dir, "My orders", "README.md"))
 	must(t, err)
-	follow(filepath.Join(dir, "My orders"), string(readme), "example.com |  2100", "2 passed in")
+	follow(filepath.Join(dir, "My orders"), string(readme), "example.com |  2100", " 3 |   450", "3 passed in")
 }
 
 func TestWheelWithOtherTools(t *testing.T) {
