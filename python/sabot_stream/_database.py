@@ -18,6 +18,8 @@ from ._results import Commit, commit_of, read_table, with_decimals
 if TYPE_CHECKING:
     import pyarrow
 
+LOG_SECONDS = 2  # between the lines with the progress of a statement in a log
+
 
 def connect(bucket: str | os.PathLike[str] | None = None, *, quiet: bool = False) -> Database:
     """Returns the jobs of a bucket: a URL, or a folder, which is created. The default is $SABOT_BUCKET or .sabot.
@@ -109,7 +111,7 @@ class Database:
     def _results(self, statements: str, values: Sequence[object], params: Mapping[str, object] | None,
                  options: Mapping[str, object]) -> Generator[pyarrow.Table, None, None]:
         """Yields each result of a script. The program ends when the generator does."""
-        display = Display(self._quiet)
+        display = Display(self._quiet, LOG_SECONDS)
 
         def on_event(record: dict[str, Any]) -> None:
             if record.get("event") == "progress":

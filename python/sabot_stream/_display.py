@@ -7,14 +7,13 @@ import sys
 import threading
 import time
 
-LOG_SECONDS = 2  # between the lines of progress where they cannot be overwritten
-
 
 class Display:
     """The messages of one call. Any thread may use it."""
 
-    def __init__(self, quiet: bool) -> None:
+    def __init__(self, quiet: bool, log_seconds: float) -> None:
         self._quiet = quiet
+        self._log_seconds = log_seconds  # the least time between lines of progress that cannot be overwritten
         self._lock = threading.Lock()
         self._width = 0  # of the line of progress that is on the screen
         self._logged = time.monotonic()
@@ -35,7 +34,7 @@ class Display:
             if sys.stderr.isatty():
                 text = text[: shutil.get_terminal_size().columns - 1]  # a wrapped line could not be overwritten
             elif "ipykernel" not in sys.modules:
-                if time.monotonic() - self._logged >= LOG_SECONDS:
+                if time.monotonic() - self._logged >= self._log_seconds:
                     self._logged = time.monotonic()
                     self._print(text + "\n")
                 return

@@ -25,7 +25,7 @@ class Job:
         self.rows_read = 0
         self._has_started = False
         self._is_awaited = True  # a call is waiting for the job, so it shows the progress and raises the error
-        self._display = Display(quiet)
+        self._display = Display(quiet, log_seconds=0)  # a job reports only changes, so none may be dropped
         self._process = Process("run", args, self._display, self._on_event)
         self._process.forward_stdout()
         self._process.send(b"")

@@ -77,7 +77,7 @@ def test_errors(db, statement, values, options, sqlstate, text):
 
 
 def test_progress(db, capsys, monkeypatch):
-    monkeypatch.setattr("sabot_stream._display.LOG_SECONDS", 0)
+    monkeypatch.setattr("sabot_stream._database.LOG_SECONDS", 0)
     db.sql("select pg_sleep(1.1)")
     assert "Running for " in capsys.readouterr().err
 
