@@ -82,7 +82,7 @@ func TestProjectsWithAMirror(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if name == "shop" && (len(s.SetAside) != 1 || s.SetAside[0].Table != "public.log" || len(s.Tables) != 4) {
+			if name == "shop" && (len(s.SetAside) != 0 || len(s.Tables) != 5) {
 				t.Errorf("the survey has %d tables, and sets aside %v", len(s.Tables), s.SetAside)
 			}
 			dir := filepath.Join(t.TempDir(), name)
