@@ -41,6 +41,9 @@ type group struct {
 	failed     chan error                  // the first failure; capacity 1
 	cancel     context.CancelFunc
 	goroutines sync.WaitGroup
+
+	notifying sync.Mutex
+	notified  *pb.Manifest // the last one that the readers have been told of
 }
 
 // startGroup builds a group from a manifest and starts its goroutines. They run until stop.
@@ -160,6 +163,7 @@ func (g *group) initReporting(manifest *pb.Manifest) {
 
 // stop ends the group's goroutines, waits for them and releases its memory.
 func (g *group) stop() {
+	g.notifyReaders() // a short run stops right after its last commit, which a queue must acknowledge
 	g.cancel()
 	g.goroutines.Wait()
 	g.publisher.wg.Wait()
@@ -253,10 +257,20 @@ func (g *group) serveManifests(ctx context.Context) {
 		select {
 		case manifest := <-g.manifests:
 			g.publisher.start(ctx, manifest)
-			g.lanes.NotifyReaders(manifest)
+			g.notifyReaders()
 		case <-ctx.Done():
 			return
 		}
+	}
+}
+
+// notifyReaders tells the readers of the latest commit, unless they know it.
+func (g *group) notifyReaders() {
+	g.notifying.Lock()
+	defer g.notifying.Unlock()
+	if manifest := g.manifest.Load(); manifest != g.notified {
+		g.lanes.NotifyReaders(manifest)
+		g.notified = manifest
 	}
 }
 
