@@ -68,7 +68,17 @@ func showPlan(ctx context.Context, f jobcmd.Plan, o Options, stdout io.Writer, j
 	if planner.IsDeferred(j.Outline) { // SQL does not show which operators it needs
 		fmt.Fprint(stdout, graph.StateNotes())
 	}
+	for _, n := range graph.Nodes {
+		if c, ok := n.Spec.Impl.(conditional); ok {
+			fmt.Fprintf(stdout, "note: %q is %s\n", n.Spec.Label(), c.Guarantee())
+		}
+	}
 	return exitDone, nil
+}
+
+// conditional is a source or a sink that runs the user's code, on which its guarantee depends.
+type conditional interface {
+	Guarantee() string
 }
 
 // bindToInput binds the job as a new run would.

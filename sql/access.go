@@ -15,8 +15,8 @@ import (
 type access interface {
 	// grant permits the use of a path, URL or glob.
 	grant(url string) (fileGrant, error)
-	// declare returns a table with a connector. It may modify c.
-	declare(source string, c *parser.CreateTable) (*declared.Table, error)
+	// declare returns a table with a connector. File has the source, and may be empty. It may modify c.
+	declare(file, source string, c *parser.CreateTable) (*declared.Table, error)
 	// declareMirror is like declare for a mirror.
 	declareMirror(source string, c *parser.CreateMirror) (*declared.Mirror, error)
 	// define permits a function. It may modify c.
@@ -59,11 +59,11 @@ func (a ownerAccess) grant(url string) (fileGrant, error) {
 	return fileGrant{written: url, url: expanded}, err
 }
 
-func (a ownerAccess) declare(source string, c *parser.CreateTable) (*declared.Table, error) {
+func (a ownerAccess) declare(file, source string, c *parser.CreateTable) (*declared.Table, error) {
 	if err := declared.Substitute(source, c, a.variable); err != nil {
 		return nil, err
 	}
-	return declared.New(a.connectors, source, c)
+	return declared.New(a.connectors, file, source, c)
 }
 
 func (a ownerAccess) declareMirror(source string, c *parser.CreateMirror) (*declared.Mirror, error) {
@@ -94,7 +94,7 @@ func errNamesFile() error {
 
 func (clientAccess) grant(string) (fileGrant, error) { return fileGrant{}, errNamesFile() }
 
-func (clientAccess) declare(string, *parser.CreateTable) (*declared.Table, error) {
+func (clientAccess) declare(string, string, *parser.CreateTable) (*declared.Table, error) {
 	return nil, errNamesFile()
 }
 

@@ -78,6 +78,7 @@ func TestClientCannotNameFiles(t *testing.T) {
 		"select * from table(hop(data => 'private.csv', slide => interval '1 hour', size => interval '1 hour'))",
 		"copy public_rows to 'copy.csv'",
 		"create temp table t with (connector = 'file', url = 'private.csv')",
+		"create temp table t (a int) with (connector = 'python', handler = 'subprocess:Popen', args.args = 'id')",
 		"create temp table t (a text default (select max(pin) from 'private.csv'))",
 		// The binder skips the default of lag while the offset is 0.
 		`create temp view v as select lag(''::text, (now() > '2024-06-01')::int,

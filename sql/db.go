@@ -45,7 +45,7 @@ type Options struct {
 	// empty.
 	Job string
 
-	// Connectors are those that tables can name besides file, stdout, tick, view and nexmark, which are
+	// Connectors are those that tables can name besides file, stdout, tick, view, python and nexmark, which are
 	// built in. Package connectors/all lists the others.
 	Connectors []option.Connector
 

@@ -27,7 +27,7 @@ func (x *execution) createExternal(name string, c *parser.CreateTable) error {
 	hasSecret := slices.ContainsFunc(c.Columns, func(column parser.ColumnDefinition) bool {
 		return declared.HasVariables(column.Computed)
 	})
-	t, err := x.access.declare(x.Source, c)
+	t, err := x.access.declare(x.File, x.Source, c)
 	if err == nil {
 		r := &relation{name: name, schema: t.Columns, external: t, written: c.In(x.Source), hasSecret: hasSecret}
 		if r.schema == nil {

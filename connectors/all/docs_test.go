@@ -43,7 +43,7 @@ func declaredTables(t *testing.T, script string) (tables []*declared.Table) {
 			if err := declared.Substitute(script, create, os.LookupEnv); err != nil {
 				t.Fatalf("%v\n%s", err, script)
 			}
-			table, err := declared.New(declared.ConnectorsOf(Connectors()), script, create)
+			table, err := declared.New(declared.ConnectorsOf(Connectors()), "", script, create)
 			if err != nil {
 				t.Fatalf("%v\n%s", err, script)
 			}

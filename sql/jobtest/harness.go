@@ -100,7 +100,7 @@ func (h *harness) prepare(ctx context.Context) (err error) {
 			}
 		case *parser.CreateTable:
 			names = append(names, nameOf(s.Name))
-			h.tables[nameOf(s.Name)], err = declared.New(declared.ConnectorsOf(h.Connectors), h.Text, s)
+			h.tables[nameOf(s.Name)], err = declared.New(declared.ConnectorsOf(h.Connectors), h.File, h.Text, s)
 		case *parser.CreateView:
 			names = append(names, nameOf(s.Name))
 		}

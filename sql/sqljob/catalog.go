@@ -67,7 +67,7 @@ func (c catalog) entryOf(r *relation) (_ binder.Entry, err error) {
 		t, err := c.viewTable(r)
 		return binder.Entry{Table: t}, err
 	}
-	if r.stream != nil || (r.table != nil && r.table.Connector == "http") { // these cannot be read twice
+	if r.stream != nil || (r.table != nil && r.table.IsTransient()) { // these cannot be read twice
 		c.revision = 1
 	}
 	source := operatorName(r.name)

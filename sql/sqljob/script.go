@@ -77,7 +77,7 @@ type Script struct {
 // New returns a script without tables, which adds its operators to a job.
 //
 // Its tables can name the given connectors, such as kafka.Connector() or all.Connectors(). The
-// connectors file, stdout, tick, view and nexmark are built in. To read or write Avro files, pass
+// connectors file, stdout, tick, view, python and nexmark are built in. For Avro files, pass
 // file.Connector(avro.Files{}), which replaces the built-in one.
 func New(job *sabot.Job, connectors ...option.Connector) *Script {
 	return &Script{job: job, connectors: declared.ConnectorsOf(connectors), named: map[string]*relation{}}
@@ -273,7 +273,7 @@ func (s *Script) create(src *source, statement parser.Statement, text string,
 			return errors.New("a table in a job needs a connector: add WITH (connector = 'file', url = '...'), " +
 				"or use CREATE MATERIALIZED VIEW")
 		}
-		if r.table, err = declared.New(s.connectors, src.text, c); err == nil {
+		if r.table, err = declared.New(s.connectors, src.file, src.text, c); err == nil {
 			r.name, r.table.Fakes = r.table.Name, src.fakes
 			s.declare(r, c.IfNotExists)
 		}

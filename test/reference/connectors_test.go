@@ -49,6 +49,9 @@ func (c catalog) page() string {
 	for _, o := range c.sqlSources {
 		all = append(all, titled{o.name + " source", "Only SQL has this connector.", o})
 	}
+	for _, o := range c.sqlSinks {
+		all = append(all, titled{o.name + " sink", "Only SQL has this connector.", o})
+	}
 	for _, o := range c.databases {
 		all = append(all, titled{o.name + " database", "The source of a mirror.", o})
 	}

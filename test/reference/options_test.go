@@ -55,7 +55,7 @@ type option struct {
 type catalog struct {
 	sources, sinks, formats []option
 	everySource, everySink  []option
-	sqlSources              []option
+	sqlSources, sqlSinks    []option
 	databases, everyMirror  []option
 	mirrorChanges           []option
 	mirroring               []string // the names of the connectors whose Sink is a connectors.MirrorSink
@@ -81,6 +81,8 @@ func (s *source) catalog() (c catalog) {
 		c.databases = append(c.databases, roles["Database"]...)
 	}
 	c.sqlSources = s.connector(s.declaration("connectors/nexmark", "Connector"))["Source"]
+	python := s.connector(s.declaration("connectors/python", "Connector"))
+	c.sqlSources, c.sqlSinks = append(c.sqlSources, python["Source"]...), python["Sink"]
 	c.everyMirror = s.describe("mirror", s.declaration(frontend, "MirrorFields").Body).options
 	c.mirrorChanges = s.describe("mirror", s.declaration(frontend, "MirrorChangeFields").Body).options
 	for _, o := range c.sinks {

@@ -97,6 +97,10 @@ func (r *Redaction) comment(text string) string {
 	text = sqlString.ReplaceAllStringFunc(text, func(quoted string) string {
 		return quote(r.connectionString(strings.ReplaceAll(quoted[1:len(quoted)-1], "''", "'")))
 	})
+	text = argumentSetting.ReplaceAllStringFunc(text, func(setting string) string {
+		m := argumentSetting.FindStringSubmatch(setting)
+		return m[1] + quote(r.credential(m[2]))
+	})
 	text = looseSetting.ReplaceAllStringFunc(text, r.connectionString)
 	return secret.ReplaceCredentials(text, r.credential)
 }

@@ -127,7 +127,7 @@ func (m *Mirror) ListTable(ctx context.Context, env connectors.Env, name connect
 func MirroredTable(text string, at parser.Span, name string, input connectors.Source) (*Table, error) {
 	id := parser.Ident{Span: at}
 	id.Name, id.Quoted = name, true
-	t, err := New(nil, text, &parser.CreateTable{Span: at, Name: []parser.Ident{id}})
+	t, err := New(nil, "", text, &parser.CreateTable{Span: at, Name: []parser.Ident{id}})
 	if err == nil {
 		t.input = input
 	}

@@ -148,13 +148,17 @@ func isWebhook(name string, connectors map[string]string) bool {
 var (
 	// origin matches the part of a URL before its path, with the slash that follows.
 	origin = regexp.MustCompile(`^([^/]*://)?[^/?]*[/?]?`)
+	// handlerArgument matches the options that a Python handler gets, any of which may hold a credential.
+	handlerArgument = regexp.MustCompile(`(?i)\bargs\.`)
+	// argumentSetting matches such an option in a comment, and then its value.
+	argumentSetting = regexp.MustCompile(`(?i)(\bargs\.[^\s=]+\s*=\s*)'((?:[^']|'')*)'`)
 	// onlyReferences matches a credential that the script does not spell out.
 	onlyReferences = regexp.MustCompile(`^((Bearer|Basic) )?(\$\{[^}]*\})*$`)
 )
 
 // value returns the redacted value of an option.
 func (r *Redaction) value(name, value string, isWebhook bool) string {
-	if secret.IsCredential(name) || (isWebhook && onlyReferences.MatchString(value)) {
+	if secret.IsCredential(name) || handlerArgument.MatchString(name) || (isWebhook && onlyReferences.MatchString(value)) {
 		return r.credential(value)
 	}
 	value = r.connectionString(value)

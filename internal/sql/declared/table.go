@@ -16,6 +16,7 @@ import (
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/option"
+	"github.com/sabot-stream/sabot/connectors/python"
 	"github.com/sabot-stream/sabot/formats"
 	"github.com/sabot-stream/sabot/internal/frontend"
 	"github.com/sabot-stream/sabot/internal/plan"
@@ -41,10 +42,12 @@ type Table struct {
 	overrides *Table                    // the declared columns of a list with *, until WithInferred merges them
 }
 
-// New checks the declaration of a table, which may name one of the available connectors.
-func New(available frontend.Connectors, text string, c *parser.CreateTable) (*Table, error) {
+// New checks the declaration of a table, which may name one of the available connectors, or a handler in
+// Python. Script is the file that has the statement, if any, beside which the module of a handler may be.
+func New(available frontend.Connectors, script, text string, c *parser.CreateTable) (*Table, error) {
 	o := &Options{Source: text}
-	t := &Table{Name: c.Name[len(c.Name)-1].Normalized(), Text: text, Tree: c, available: available}
+	t := &Table{Name: c.Name[len(c.Name)-1].Normalized(), Text: text, Tree: c}
+	t.available = append(slices.Clip(available), python.Connector(script, t.Name))
 	t.options = o.Tree(c.Start, c.Options)
 	if c.As != nil {
 		o.Fail(c.As.Start, "a table with a connector cannot be created with AS: fill it with INSERT INTO")
@@ -176,7 +179,7 @@ func File(available frontend.Connectors, text string, at parser.Span, url string
 	id := parser.Ident{Span: at}
 	id.Name, _, _ = strings.Cut(path.Base(url), ".")
 	options = append([]parser.Option{literal(at, "connector", "file"), literal(at, "url", url)}, options...)
-	return New(available, text, &parser.CreateTable{Span: at, Name: []parser.Ident{id}, Options: options})
+	return New(available, "", text, &parser.CreateTable{Span: at, Name: []parser.Ident{id}, Options: options})
 }
 
 // JobView returns the table for a view of another job in the same bucket.
@@ -184,7 +187,7 @@ func JobView(available frontend.Connectors, text string, at parser.Span, job, vi
 	id := parser.Ident{Span: at}
 	id.Name, id.Quoted = view, true
 	options := []parser.Option{literal(at, "connector", "view"), literal(at, "job", job), literal(at, "view", view)}
-	return New(available, text, &parser.CreateTable{Span: at, Name: []parser.Ident{id}, Options: options})
+	return New(available, "", text, &parser.CreateTable{Span: at, Name: []parser.Ident{id}, Options: options})
 }
 
 func literal(at parser.Span, name, value string) parser.Option {
@@ -269,7 +272,8 @@ func (t *Table) Sink() (Sink, error) {
 		o.Fail(t.Tree.Start, "a table that INSERT writes cannot have * among its columns: remove the list, and cast "+
 			"the column in the query")
 	}
-	if t.key != nil && find(&n, "key") == nil && slices.Contains([]string{"postgres", "kafka", "kinesis", "iceberg"}, t.Connector) {
+	takesKey := slices.Contains([]string{"postgres", "kafka", "kinesis", "iceberg", python.Name}, t.Connector)
+	if t.key != nil && find(&n, "key") == nil && takesKey {
 		o.Set(&n, t.Tree.Start, "key", t.list(t.key))
 	}
 	o.tolerates = t.lacksVariable
@@ -324,7 +328,7 @@ func (t *Table) Source() (*Source, error) {
 		}
 		s.time = new(frontend.DecodeEventTime(o.Value("event_time", eventTime)))
 	}
-	if t.key != nil && find(&n, "key") == nil && readsChanges(o, &n) {
+	if t.key != nil && find(&n, "key") == nil && (t.Connector == python.Name || readsChanges(o, &n)) {
 		o.Set(&n, t.Tree.Start, "key", t.list(t.key))
 	}
 	var columns *option.Node
@@ -345,6 +349,12 @@ func (t *Table) Source() (*Source, error) {
 		s.Input = t.fakeSource(o, s.Input)
 	}
 	return s, o.Err
+}
+
+// IsTransient reports whether the rows of the table cannot be read twice.
+func (t *Table) IsTransient() bool {
+	s, err := t.Source()
+	return err == nil && s.Input.Capabilities().Transient
 }
 
 // readsChanges reports whether the options make a source a changelog, to which a primary key applies.

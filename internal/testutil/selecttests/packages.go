@@ -7,15 +7,15 @@ import "strings"
 var integrationOnly = []string{
 	// Programs, their commands and web page, and the tests that build them.
 	"bench/...", "cmd/...", "internal/cli/...", "internal/web", "lambda/...", "localstack/...", "terraform",
-	"examples/comingfrom", "examples/flights", "examples/lakehouse", "examples/live", "examples/nexmark/...",
-	"examples/orders", "examples/routes",
+	"examples/comingfrom", "examples/flights", "examples/lakehouse", "examples/live",
+	"examples/nexmark/...", "examples/orders", "examples/routes",
 	"test", "test/docs/...", "test/fanout", "test/reference", "test/rollout", "test/web",
 
 	// All connectors but the one for files, with their formats, and the buckets of other clouds.
 	"connectors/all", "connectors/callback", "connectors/channel", "connectors/conntest", "connectors/datagen",
 	"connectors/http", "connectors/iceberg/...", "connectors/internal/messaging", "connectors/internal/mirroring",
 	"connectors/jobview", "connectors/kafka", "connectors/kinesis", "connectors/mysql/...", "connectors/nexmark",
-	"connectors/postgres", "connectors/tick", "test/mirrors", "test/systems",
+	"connectors/postgres", "connectors/python", "connectors/tick", "test/mirrors", "test/systems",
 	"formats/internal/schemas", "formats/jsonschema", "formats/protobuf", "formats/registry/...",
 	"internal/nosubstrait", "objstore/azure", "objstore/gcs", "run/tracing",
 

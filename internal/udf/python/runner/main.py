@@ -9,7 +9,7 @@ import signal
 import sys
 import threading
 
-from .usercode import describe, plpy
+from .usercode import describe, plpy, provide_retry
 
 REQUESTS, RESPONSES, TRACEBACKS = 3, 4, 5  # descriptors
 
@@ -34,6 +34,7 @@ def serve(requests):
     watcher.start()
     signal.pthread_sigmask(signal.SIG_UNBLOCK, [signal.SIGUSR1])
     sys.modules["plpy"] = plpy
+    provide_retry()
     runners, responses = {}, open(RESPONSES, "wb")
     for line in requests:
         request = json.loads(line.decode(errors="replace"))

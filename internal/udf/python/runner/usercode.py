@@ -26,6 +26,14 @@ class plpy:
     fatal = error
 
 
+def provide_retry():
+    """Lets a handler raise sabot_stream.Retry in an interpreter that lacks the wheel."""
+    if importlib.util.find_spec("sabot_stream") is None:
+        module = importlib.util.module_from_spec(importlib.machinery.ModuleSpec("sabot_stream", None))
+        module.Retry = type("Retry", (OSError,), {"__module__": "sabot_stream"})
+        sys.modules["sabot_stream"] = module
+
+
 def load_handler(handler):
     """Returns the object that a Handler of handler.go names."""
     module, _, attribute = handler["name"].partition(":")

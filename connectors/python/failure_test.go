@@ -1,0 +1,142 @@
+package python_test
+
+import (
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
+)
+
+// drained is a reader of the column n, and what it has returned.
+type drained struct {
+	connectors.Reader
+	rows     []int64
+	position connectors.Position
+	err      error
+	skipped  atomic.Int64 // the time that its clock is ahead
+}
+
+func open(t *testing.T, options string) *drained {
+	t.Helper()
+	source := sourceOf(t, declare(t, "(n bigint)", options))
+	schema, splits, err := source.Describe(t.Context(), connectors.DescribeRequest{})
+	check(t, err)
+	d := &drained{}
+	env := connectors.Env{Now: func() time.Time { return time.Now().Add(time.Duration(d.skipped.Load())) }}
+	d.Reader, err = source.Open(t.Context(), connectors.OpenRequest{Env: env, Schema: schema, Split: splits[0]})
+	check(t, err)
+	t.Cleanup(func() { d.Close() })
+	return d
+}
+
+func (d *drained) outage() *connectors.Outage { return d.Reader.(connectors.Lagger).Lag().Outage }
+
+// outlastPatience advances the clock during an outage. It returns false, so that readUntil continues.
+func (d *drained) outlastPatience() bool {
+	if d.outage() != nil {
+		d.skipped.Add(int64(connectors.Patience))
+	}
+	return false
+}
+
+// readUntil reads until the reader has failed or ended, or a condition holds.
+func (d *drained) readUntil(t *testing.T, what string, done func() bool) {
+	t.Helper()
+	tier.Wait(t, what, func() bool {
+		var c connectors.Chunk
+		if c, d.err = d.Read(t.Context()); c.Rows != nil {
+			d.rows, d.position = append(d.rows, batch.Int64s(c.Rows.Column(0))...), c.After
+			c.Rows.Release()
+		}
+		return d.err != nil || done()
+	})
+}
+
+// faulty opens the handler Faulty, and reads until it reports an outage. cure removes the fault.
+func faulty(t *testing.T, fault string) (d *drained, cure func()) {
+	t.Parallel()
+	marker := filepath.Join(t.TempDir(), "marker")
+	check(t, os.WriteFile(marker, nil, 0o644))
+	timeout := map[bool]string{true: "1s", false: "1m"}[fault == "hangs"]
+	d = open(t, fmt.Sprintf("handler = 'handlers:Faulty', args.fault = '%s', args.marker = '%s', "+
+		"args.password = 'hunter22', timeout = '%s', poll_every = '1ms'", fault, marker, timeout))
+	d.readUntil(t, "an outage", func() bool { return d.outage() != nil })
+	check(t, d.err)
+	return d, func() { check(t, os.Remove(marker)) }
+}
+
+func TestAHandlerRestartsFromItsLastPosition(t *testing.T) {
+	for _, fault := range []string{"retry", "refused", "raises", "hangs", "dies"} {
+		t.Run(fault, func(t *testing.T) {
+			d, cure := faulty(t, fault)
+			if fault == "retry" || fault == "refused" { // these have no limit
+				d.skipped.Store(int64(connectors.Patience))
+				earlier := d.outage()
+				d.readUntil(t, "another attempt", func() bool { return d.outage() != nil && d.outage() != earlier })
+			}
+			cure()
+			d.readUntil(t, "the end", func() bool { return false })
+			if d.err != io.EOF || !slices.Equal(d.rows, []int64{1, 2, 3}) {
+				t.Errorf("rows %v, error %v", d.rows, d.err)
+			}
+		})
+	}
+}
+
+func TestALastingFailureStopsTheJob(t *testing.T) {
+	for fault, phrase := range map[string]string{
+		"raises":   "ValueError: cannot log in with [args.password]",
+		"hangs":    "has exceeded the timeout",
+		"dies":     "has died",
+		"no_pair":  "must yield (rows, position), but has yielded a value of type list",
+		"no_list":  "must be a list of dictionaries",
+		"no_dict":  "must be a dictionary, but is a value of type tuple",
+		"no_json":  "a position must be a JSON value",
+		"too_long": "at most 64 KiB",
+		"no_key":   "has no PRIMARY KEY",
+	} {
+		t.Run(fault, func(t *testing.T) {
+			d, _ := faulty(t, fault)
+			d.readUntil(t, "the error", d.outlastPatience)
+			for _, want := range []string{"handlers:Faulty.read", phrase, `handlers.py", line`, "in read"} {
+				if !strings.Contains(d.err.Error(), want) {
+					t.Errorf("the error lacks %q: %v", want, d.err)
+				}
+			}
+			if sabot.KindOf(d.err) != sabot.Invalid || !slices.Equal(d.rows, []int64{1, 2}) {
+				t.Errorf("rows %v, error of kind %s", d.rows, sabot.KindOf(d.err))
+			}
+		})
+	}
+}
+
+func TestReadsDoNotHideFailedAcknowledgments(t *testing.T) {
+	t.Parallel()
+	d := open(t, "handler = 'handlers:NeverAcknowledges'")
+	d.readUntil(t, "the error", func() bool {
+		d.Reader.(connectors.CommitListener).Committed(d.position)
+		return d.outlastPatience()
+	})
+	if !strings.Contains(d.err.Error(), "NeverAcknowledges.committed: KeyError") {
+		t.Error(d.err)
+	}
+}
+
+func TestAnAsynchronousWriteIsAnError(t *testing.T) {
+	t.Parallel()
+	sink := sinkOf(t, declare(t, "", "handler = 'handlers:Asynchronous'"))
+	err := sink.Publish(t.Context(), connectors.NewOutput(connectors.OutputID{}, record(t, kv, "{}")))
+	if err == nil || connectors.IsTransient(err) || !strings.Contains(err.Error(), "neither async nor a generator") {
+		t.Error(err)
+	}
+}

@@ -1,0 +1,153 @@
+"""Handlers whose input and output are files in a folder."""
+
+import json
+import os
+import time
+import uuid
+from datetime import date, datetime, timedelta, timezone
+from decimal import Decimal
+from pathlib import Path
+
+import sabot_stream as sabot
+
+
+class Lines:
+    """Follows the files NAME.log, which have a JSON object on each line."""
+
+    def __init__(self, folder, size="1"):
+        self.folder, self.size = Path(folder), int(size)
+
+    def splits(self):
+        return sorted(path.stem for path in self.folder.glob("*.log"))
+
+    def read(self, split, position):
+        position = position or 0
+        while True:
+            lines = (self.folder / f"{split}.log").read_text().split("\n")[position:-1]
+            for i in range(0, len(lines), self.size):
+                rows = [json.loads(line) for line in lines[i:i + self.size]]
+                position += len(rows)
+                yield rows, position
+            yield [], position
+
+
+class Queue:
+    """Delivers each file NAME.msg in every instance, until it is acknowledged."""
+
+    def __init__(self, folder, ends=""):
+        self.folder, self.ends, self.pending = Path(folder), ends, []
+
+    def read(self, split, position):
+        seen = set()
+        while True:
+            paths = sorted(set(self.folder.glob("*.msg")) - seen)
+            seen.update(paths)
+            if paths:
+                position = uuid.uuid4().hex
+                self.pending.append((position, paths))
+            yield [json.loads(path.read_text()) for path in paths], position
+            if self.ends:
+                return
+
+    def committed(self, split, position):
+        while position in dict(self.pending):
+            for path in self.pending.pop(0)[1]:
+                path.unlink(missing_ok=True)
+
+
+class Files:
+    """Writes each output to a file with its id."""
+
+    def __init__(self, folder):
+        self.folder = Path(folder)
+        self.folder.mkdir(exist_ok=True)
+
+    def write(self, output_id, rows):
+        temporary = self.folder.parent / uuid.uuid4().hex
+        temporary.write_text("".join(self.format(row) + "\n" for row in rows))
+        temporary.rename(self.folder / f"{output_id}.jsonl")
+
+    def format(self, row):
+        return json.dumps(row, default=repr, separators=(",", ":"))
+
+
+class Values:
+    def read(self, split, position):
+        assert split is None and position is None
+        yield [
+            {"n": 1, "at": datetime(2026, 1, 2, 3, tzinfo=timezone(timedelta(hours=1))), "day": date(2026, 1, 2),
+             "price": Decimal("1.50"), "raw": b"\0\xff", "doc": {"a": Decimal("1.10")}, "tags": ("x", None),
+             "wait": timedelta(1, 2, 3), "f": 0.5, "name": uuid.UUID(int=1)},
+            {"n": 2, "doc": '{"a":\n[1]}', "name": b"text", "other": 1},
+            {"n": "three"},
+            {"n": 4, "doc": '1, "n": 5'},
+            {"n": 5, "f": float("nan")},
+            {"n": 6, "at": "infinity"},
+        ], 1
+
+
+class Many:
+    def read(self, split, position):
+        print("printing does no harm")
+        yield [{"n": n} for n in range(20000)], 1
+
+
+class Faulty:
+    """Yields the numbers from 1 to 3, with a fault before the last one for as long as a file exists."""
+
+    def __init__(self, fault, marker, password=""):
+        self.fault, self.marker, self.password = fault, Path(marker), password
+
+    def read(self, split, position):
+        yield [], None
+        for n in range((position or 0) + 1, 4):
+            if n == 3 and self.marker.exists():
+                yield getattr(self, self.fault)()
+            yield [{"n": n}], n
+
+    def retry(self):
+        raise sabot.Retry("the server is busy")
+
+    def refused(self):
+        raise ConnectionRefusedError("no server")
+
+    def raises(self):
+        raise ValueError("cannot log in with " + self.password)
+
+    def hangs(self):
+        time.sleep(1000)
+
+    def dies(self):
+        os.abort()
+
+    def no_pair(self):
+        return [{"n": 3}]
+
+    def no_list(self):
+        return {"n": 3}, 3
+
+    def no_dict(self):
+        return [(3,)], 3
+
+    def no_json(self):
+        return [], object()
+
+    def too_long(self):
+        return [], "x" * 70000
+
+    def no_key(self):
+        return [{"n": 3, "_op": "delete"}], 3
+
+
+class NeverAcknowledges:
+    def read(self, split, position):
+        for n in range(position or 0, 1 << 60):
+            yield [{"n": n}], n + 1
+
+    def committed(self, split, position):
+        raise KeyError("no such receipt")
+
+
+class Asynchronous:
+    async def write(self, output_id, rows):
+        pass
