@@ -384,7 +384,7 @@ func (s *snapshot) bindExternal(input string, t *declared.Table, key any) (*alge
 	}
 	rows.Source = func(name string) []plan.Spec {
 		s.inputs[name] = input
-		return append([]plan.Spec{algebra.SourceSpec(name, source.Input, rows.Options)}, rows.Conversions()...)
+		return append([]plan.Spec{algebra.SourceSpec(name, source.Input, rows.Options)}, rows.Conversions(name)...)
 	}
 	return &rows.Table, nil
 }

@@ -129,6 +129,9 @@ type TopSpec struct {
 	// ByArrival replaces the order by event time with the order of arrival. It requires N = 1, and
 	// no other option.
 	ByArrival bool `json:"by_arrival,omitzero"`
+	// OfIDs marks a ByArrival that drops redelivered messages. Redelivery follows the job's clock, so
+	// Node.TTL does too, and a key that returns after it is a new row instead of a replacement.
+	OfIDs bool `json:"of_ids,omitzero"`
 	// Latest breaks ties in favor of the later row.
 	Latest bool `json:"latest,omitempty"`
 	Ties   bool `json:"ties,omitempty"` // also return rows that tie with the last

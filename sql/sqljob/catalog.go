@@ -244,6 +244,9 @@ func (c catalog) sourceTable(name string, src *source, t *declared.Table, ref pl
 	}
 	table := &s.rows.Table
 	table.ID = plan.Hash(t.Name, s.node().Source.Identity, s.rows.Time, s.rows.Checks)
+	if s.rows.IDs.Column != "" { // another retention keeps the state
+		table.ID = plan.Hash(table.ID, s.rows.IDs.Column)
+	}
 	table.ColumnID = func(column string) string { return plan.Hash(column, s.definition(column)) }
 	table.IsStoredByKey = table.Changing && table.Key != nil && s.rows.Options.History == ""
 	table.Shareable, c.sources[table] = true, s

@@ -269,7 +269,7 @@ func (c *compiler) read(s *tableSource) (_ *plan.Node, err error) {
 	if s.reference.Mirrored.Name != "" {
 		spec.Mirror = &s.reference.Mirrored
 	}
-	if c.nodes[s.name], err = c.target.Add(spec).Then(s.rows.Conversions()...).Node(); err != nil {
+	if c.nodes[s.name], err = c.target.Add(spec).Then(s.rows.Conversions(s.name)...).Node(); err != nil {
 		return nil, err
 	}
 	source := c.nodes[s.name]

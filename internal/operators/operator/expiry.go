@@ -69,8 +69,16 @@ func TTLClock(in []RowType) plan.TimeDomain {
 	return clock
 }
 
+// expiryClock is TTLClock for a node that forgets keys.
+func expiryClock(n *Node) plan.TimeDomain {
+	if top := n.Spec.Top; top != nil && top.OfIDs {
+		return plan.ByProcessingTime
+	}
+	return TTLClock(n.In)
+}
+
 func lastUseSchema(n *Node) segment.Schema {
-	return segment.Schema{{Name: LastUse(TTLClock(n.In)), Type: types.Int64}}
+	return segment.Schema{{Name: LastUse(expiryClock(n)), Type: types.Int64}}
 }
 
 // ExpiryTables describes the tables that NewKeyExpiry adds, if any.
@@ -81,7 +89,7 @@ func ExpiryTables(n *Node) []*pb.Table {
 	used := TableOf(n, lastUseTable, lastUseTable, "times of last use")
 	used.Columns = ColumnsOf(lastUseSchema(n))
 	due := TableOf(n, expiryTable, expiryTable, "times of expiry")
-	due.Timers = []*pb.Timer{{Name: "expiry", ProcessingTime: TTLClock(n.In) == plan.ByProcessingTime}}
+	due.Timers = []*pb.Timer{{Name: "expiry", ProcessingTime: expiryClock(n) == plan.ByProcessingTime}}
 	due.Needs = used.Name
 	return []*pb.Table{used, due}
 }
@@ -116,7 +124,7 @@ func NewKeyExpiry(n *Node, op Operator, lane Lane) *KeyExpiry {
 	e.keys.Values(objstate.Spec{Name: n.Spec.Name + "." + lastUseTable, Schema: lastUseSchema(n)})
 	// Event-time timers would all expire at the end of input, but the input may resume.
 	e.timers = e.keys.Timers(n.Spec.Name+"."+expiryTable, true)
-	if TTLClock(n.In) == plan.ByProcessingTime {
+	if expiryClock(n) == plan.ByProcessingTime {
 		e.clock = lane.Now
 	} else if w := lane.Store.Watermark(); w != base.EndOfTime {
 		e.watermark = w

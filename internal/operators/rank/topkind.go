@@ -44,7 +44,7 @@ func (TopKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, erro
 			out.Unique = append(slices.Clone(out.Unique), append(slices.Clone(rows.Key), spec.Rank))
 		}
 	}
-	if spec.N == 1 && !spec.Ties && spec.Within == 0 {
+	if spec.N == 1 && !spec.Ties && spec.Within == 0 && !spec.OfIDs {
 		out.Unique = append(slices.Clone(out.Unique), rows.Key)
 	}
 	// Only the strategies that wait for the watermark produce append-only, timed output.
@@ -100,7 +100,7 @@ func bindRetention(n *plan.Node, in operator.RowType, out *operator.RowType) {
 		}
 	}
 	out.KeepByKey(n, in, kept)
-	if !n.KeysReturn {
+	if !n.KeysReturn || spec.OfIDs {
 		return
 	}
 	out.Forgets = n.Clause()

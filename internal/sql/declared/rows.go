@@ -25,6 +25,7 @@ type Rows struct {
 	Time          plan.Expr       // the event time in the same terms, if there is one
 	Checks        []plan.Expr     // the constraints, in terms of Columns; they fail a row, and are never false
 	Options       plan.SourceSpec // without the identity
+	IDs           IDs
 
 	computed []string // the names of the computed columns
 }
@@ -49,6 +50,7 @@ func (s *Source) Bind(described *arrow.Schema, env binder.Env) (*Rows, error) {
 	for i := range s.stored {
 		r.Checks = append(r.Checks, s.checks(i)...)
 	}
+	s.setIDs(o, r)
 	r.Complete, r.Plain = r.complete, r.plain
 	s.setKey(r, described)
 	s.setEventTime(o, r)
@@ -82,9 +84,11 @@ func (t *Table) checks(column int) (checks []plan.Expr) {
 	return checks
 }
 
-// Conversions returns the steps for the conversions and constraints that all scans of the table share. The Table's
-// Complete applies the others.
-func (r *Rows) Conversions() []plan.Spec { return r.convert(r.shared) }
+// Conversions returns the steps that follow the source with a name: the conversions and constraints that all scans of
+// the table share, and the removal of repeated ids. The Table's Complete applies the other conversions.
+func (r *Rows) Conversions(source string) []plan.Spec {
+	return append(r.convert(r.shared), r.IDs.steps(source)...)
+}
 
 func (r *Rows) complete(columns []string) []plan.Spec {
 	return r.convert(func(column string) bool { return !r.shared(column) && slices.Contains(columns, column) })
@@ -108,7 +112,8 @@ func (r *Rows) plain(column string) (checks []plan.Expr, ok bool) {
 // fit its table is a bad record, which can be replayed because it has had no effect. The rows of a
 // changing table exist at their origin whatever they hold, and need no replay.
 func (r *Rows) shared(column string) bool {
-	return !r.Changing && r.Options.History == "" && (column == r.EventTime || !slices.Contains(r.computed, column))
+	servesAll := column == r.EventTime || column == r.IDs.Column
+	return !r.Changing && r.Options.History == "" && (servesAll || !slices.Contains(r.computed, column))
 }
 
 // convert returns the steps that compute those of the selected columns that the connector lacks or has with other types,

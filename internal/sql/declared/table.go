@@ -300,6 +300,7 @@ type Source struct {
 
 	sourceOptions plan.SourceSpec
 	unique        []string
+	ids           IDs
 	time          *frontend.EventTime // may be nil
 	changelog     connectors.Source   // a captured table, whose Input Once has replaced; otherwise nil
 }
@@ -316,6 +317,7 @@ func (t *Table) Source() (*Source, error) {
 		o.Fail(t.Tree.Start, "%s cannot be the key of the table, because it is the id of a request: it may be null, and "+
 			"all rows of the request share it. Remove the key, or use a column of the rows", s.unique[0])
 	}
+	s.ids = takeIDs(o, &n)
 	for name, decode := range frontend.SourceOptions {
 		if value := take(&n, name); value != nil {
 			decode(o.Value(name, value), &s.sourceOptions)

@@ -64,12 +64,18 @@ func StateTTL(value option.Value) time.Duration {
 	if strings.EqualFold(text, "off") || text == "0" {
 		return 0
 	}
-	ttl, err := parser.Duration(text)
-	if err != nil {
-		ttl, _ = duration(text, &parser.Literal{Kind: parser.StringLiteral, Text: text})
-	}
+	ttl := interval(text)
 	if ttl < time.Millisecond {
 		value.Errorf("%s must be 'off' or a positive interval without months, such as '30 days'", value.Name)
 	}
 	return ttl
+}
+
+// interval parses a duration such as 90s, or an interval such as 30 days. It returns 0 for any other text.
+func interval(text string) time.Duration {
+	d, err := parser.Duration(text)
+	if err != nil {
+		d, _ = duration(text, &parser.Literal{Kind: parser.StringLiteral, Text: text})
+	}
+	return d
 }
