@@ -1,9 +1,11 @@
 package python_test
 
 import (
+	"bufio"
 	"fmt"
 	"io"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -14,6 +16,7 @@ import (
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/connectors/conntest"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
@@ -118,6 +121,32 @@ func TestALastingFailureStopsTheJob(t *testing.T) {
 			}
 		})
 	}
+}
+
+// The memory limit applies to a whole process.
+func TestALeakRestartsTheHandler(t *testing.T) {
+	if _, err := os.Stat("/proc/self/statm"); err != nil {
+		t.Skip("the memory of children is unknown")
+	}
+	w := newJob(t, "")
+	w.Put("marker", "")
+	cmd := exec.CommandContext(t.Context(), os.Args[0], "--bucket", w.Bucket(), "--memory", "256MiB")
+	cmd.Env = append(os.Environ(), conntest.JobVariable+`=create table src (n int) with (connector = 'python',
+			handler = 'handlers:Faulty', args.fault = 'leaks', args.marker = '`+w.Dir+`/marker');
+		create materialized view v as select count(*), sum(n) from src`)
+	stderr, err := cmd.StderrPipe()
+	check(t, err)
+	check(t, cmd.Start())
+	var log string
+	for lines := bufio.NewScanner(stderr); lines.Scan(); log += lines.Text() + "\n" {
+		if strings.Contains(lines.Text(), "MiB of memory") && strings.Contains(lines.Text(), "in leaks") {
+			_ = os.Remove(w.Dir + "/marker") // it may have been reported before
+		}
+	}
+	if err := cmd.Wait(); err != nil {
+		t.Fatalf("%v\n%s", err, log)
+	}
+	wantRows(t, w, "table j.v", "3,6")
 }
 
 func TestReadsDoNotHideFailedAcknowledgments(t *testing.T) {

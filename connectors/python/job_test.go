@@ -8,10 +8,15 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/testutil/runtest"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/objstore/file"
+	"github.com/sabot-stream/sabot/run"
 	"github.com/sabot-stream/sabot/sql"
+	"github.com/sabot-stream/sabot/sql/sqljob"
 )
 
 func newJob(t *testing.T, text string) *runtest.Workspace {
@@ -84,6 +89,60 @@ func TestAQueueIsAcknowledgedBeforeTheRunEnds(t *testing.T) {
 	}
 }
 
+func TestInvocationsCountEachMessageOnce(t *testing.T) {
+	w := newJob(t, `create table src (id text, n int) with (connector = 'python', handler = 'handlers:Queue',
+			args.folder = 'DIR', id_column = 'id', id_retention = '1 day');
+		create materialized view v as select sum(n) from src`)
+	for i, want := range []string{"10", "12"} {
+		w.Put("again.msg", `{"id":"a","n":10}`)
+		w.Put("new.msg", fmt.Sprintf(`{"id":"%d","n":%d}`, i, 2*i))
+		result, err := run.Invoke(t.Context(), w.Job(), run.Options{Bucket: w.Bucket()})
+		left, _ := filepath.Glob(w.Dir + "/*.msg")
+		if err != nil || result.End != run.InvocationIdle || left != nil {
+			t.Fatalf("the invocation ends as %q with the error %v, and leaves %q", result.End, err, left)
+		}
+		wantRows(t, w, "table j.v", want)
+	}
+}
+
+func TestSplitsMoveBetweenWorkers(t *testing.T) {
+	w := newJob(t, "")
+	text := `create table src (n int) with (connector = 'python', handler = 'handlers:Lines', args.folder = '` + w.Dir + `');
+		create materialized view v as select count(*), count(distinct n) as different from src`
+	c := runtest.NewCluster(t, func() *sabot.Job { return sqljob.Parse("meters.sql", text, nil) })
+	w.Put("a.log", "")
+	w.Put("b.log", "")
+	coordinator, rows := c.Coordinator(), int64(0)
+	c.AwaitDriver(coordinator)
+	c.Worker("first")
+	c.Worker("second")
+	for _, workers := range []int{1, 2, 1} {
+		c.RescaleTo(coordinator, workers)
+		appendLines(t, w.Dir, "a", fmt.Sprintf(`{"n":%d}`, rows))
+		appendLines(t, w.Dir, "b", fmt.Sprintf(`{"n":%d}`, rows+1))
+		rows += 2
+		c.Wait(coordinator, "the rows", func(m *pb.Manifest) bool { return checkpoint.RowsRead(m) >= rows })
+	}
+	var out strings.Builder
+	check(t, sql.Open(sql.Options{Bucket: c.Bucket}).Session().Run(t.Context(), "q", "table meters.v", sql.CSV(&out)))
+	if !strings.HasSuffix(out.String(), "\n6,6\n") {
+		t.Error(out.String())
+	}
+}
+
+func TestADeadLetterIsReplayed(t *testing.T) {
+	w := newJob(t, `create table src (n int) with (connector = 'python', handler = 'handlers:Lines', args.folder = 'DIR');
+		create table dst with (connector = 'file', url = 'DIR/out', format = 'jsonl');
+		insert into dst select n::bigint as n from src`)
+	appendLines(t, w.Dir, "a", `{"n":1}`, `{"n":5000000000}`)
+	w.Expect("run --until-idle", 0)
+	w.Edit("n int", "n bigint")
+	w.Expect("run --until-idle", 0)
+	w.Expect("dead-letters replay", 0)
+	w.Expect("run --until-idle", 0)
+	w.WantOutput(`{"n":1}`, `{"n":5000000000}`)
+}
+
 // A second reader would take messages away from the first.
 func TestAnAddedViewSharesTheReaderOfAQueue(t *testing.T) {
 	w := newJob(t, `create table src (n int) with (connector = 'python', handler = 'handlers:Queue', args.folder = 'DIR');
@@ -117,6 +176,8 @@ func TestPlanAndCheck(t *testing.T) {
 	w.Expect("plan", 3, "declare the table's columns")
 	w.Edit(", handler = 'absent:Many'", "")
 	w.Expect("plan", 3, "add handler = 'module:Class'")
+	w.Edit("src with (connector = 'python'", "src (n int) with (connector = 'python', handler = 'handlers:Many'")
+	w.Expect("plan", 0)
 }
 
 func TestArgumentsStayOutOfTheBucket(t *testing.T) {

@@ -73,4 +73,6 @@ func TestMistakesInIDOptions(t *testing.T) {
 		j.Edit(c[0], c[1])
 		j.Expect("plan", 3, c[2])
 	}
+	j.Text = valid
+	j.Expect("plan --operators", 0, "keeps each key that it has seen, until the key has been idle for 1h")
 }

@@ -117,6 +117,12 @@ class Faulty:
     def hangs(self):
         time.sleep(1000)
 
+    def leaks(self):
+        kept = []
+        while len(kept) < 2000:
+            kept.append(b"x" * (1 << 20))
+            time.sleep(0.002)
+
     def dies(self):
         os.abort()
 
