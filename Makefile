@@ -12,7 +12,7 @@ export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath -tags=disable_grpc_module
 .PHONY: help install run flights ui routes live lakehouse test race lint fmt build bench bench-pebble bench-flink minio versitygw azurite kafka \
 	iceberg-catalog kinesis terraform providers moto duckdb tpch proto clean image release lambda lambda-local rie uv
 .PHONY: goflags flakes test-integration test-full test-all fuzz integration-tools full-tools postgres helm kubernetes sql-clients jdbc
-.PHONY: wheel python-packages python-tools
+.PHONY: wheel python-packages python-tools recipes
 .PHONY: iceberg-readers iceberg-writers postgres18 mysql mariadb
 .PHONY: bench-dbsp bench-report bench-programs bench-page page-libraries
 .PHONY: docs reference cluster cluster-burst cluster-kill cluster-scale cluster-status cluster-down
@@ -114,7 +114,7 @@ integration-tools: $(if $(SABOT_MYSQL),,mysql) $(if $(SABOT_MARIADB),,mariadb)
 integration-tools: python-packages
 	@.ci/need curl curl
 
-full-tools: integration-tools helm python-tools $(if $(SABOT_VERSITYGW),,versitygw) $(if $(SABOT_AZURITE),,azurite)
+full-tools: integration-tools helm python-tools recipes $(if $(SABOT_VERSITYGW),,versitygw) $(if $(SABOT_AZURITE),,azurite)
 full-tools: $(if $(SABOT_KINESIS),,kinesis) $(if $(SABOT_MOTO),,moto) $(if $(SABOT_RIE),,rie) $(if $(SABOT_UV),,uv)
 full-tools: $(if $(SABOT_SQL_CLIENTS),,sql-clients) $(if $(SABOT_JDBC),,jdbc)
 full-tools: $(if $(SABOT_ICEBERG_CATALOG),,iceberg-catalog) $(if $(SABOT_ICEBERG_WRITERS),,iceberg-writers)
@@ -357,6 +357,16 @@ moto: .tools/moto/bin/moto_server ## install moto, which imitates AWS, for tests
 .tools/moto/bin/moto_server:
 	python3 -m venv --system-site-packages .tools/moto
 	.tools/moto/bin/pip install -q --disable-pip-version-check 'moto[server]==$(MOTO_VERSION)'
+
+recipes: .tools/recipes/installed .tools/conda/mongodb/bin/mongod ## install what the Python connectors in examples need, for tests; needs Python and micromamba
+
+.tools/recipes/installed: examples/connectors/testdata/requirements.txt
+	python3 -m venv $(@D)
+	$(@D)/bin/pip install -q --disable-pip-version-check -r $<
+	@touch $@
+
+.tools/conda/mongodb/bin/mongod:
+	micromamba create -y -q -p $(CURDIR)/.tools/conda/mongodb -c conda-forge mongodb=8
 
 sql-clients: .tools/clients/installed .tools/node-postgres/node_modules/pg ## install clients for the tests of the SQL server; needs Python and npm
 sql-clients: .tools/dbt/installed .tools/superset/installed

@@ -7,7 +7,7 @@ import "strings"
 var integrationOnly = []string{
 	// Programs, their commands and web page, and the tests that build them.
 	"bench/...", "cmd/...", "internal/cli/...", "internal/web", "lambda/...", "localstack/...", "terraform",
-	"examples/comingfrom", "examples/flights", "examples/lakehouse", "examples/live",
+	"examples/comingfrom", "examples/connectors", "examples/flights", "examples/lakehouse", "examples/live",
 	"examples/nexmark/...", "examples/orders", "examples/routes",
 	"test", "test/docs/...", "test/fanout", "test/reference", "test/rollout", "test/web",
 
