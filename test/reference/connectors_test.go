@@ -31,6 +31,7 @@ func (c catalog) page() string {
 	section(&b, "## Every source", "In a job file, these options go beside the connector, not inside it. "+
 		"So does [`then`](../input.md#backfill-from-files-then-go-live), which names the input that follows.",
 		option{options: c.everySource})
+	b.WriteString("\nSQL also has [`id_column` and `id_retention`](../connectors/python.md#queues), which drop repeated rows.\n")
 	section(&b, "## Every sink", "These options go inside the connector, with its own.", option{options: c.everySink})
 	section(&b, "## Every mirror", "These options go beside `from` and `to`, or into the `WITH` clause of "+
 		"[`CREATE MIRROR`](../mirrors.md). `from` is a database, and `to` is one of these sinks, without `key`: "+
