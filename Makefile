@@ -120,6 +120,7 @@ full-tools: $(if $(SABOT_SQL_CLIENTS),,sql-clients) $(if $(SABOT_JDBC),,jdbc)
 full-tools: $(if $(SABOT_ICEBERG_CATALOG),,iceberg-catalog) $(if $(SABOT_ICEBERG_WRITERS),,iceberg-writers)
 full-tools: $(if $(SABOT_PROVIDERS),,providers) $(if $(SABOT_KUBERNETES),,kubernetes)
 full-tools: $(if $(SABOT_TERRAFORM)$(shell command -v tofu || command -v terraform),,terraform)
+	@.ci/need awscli aws
 	@.ci/need chromium chromium chromium-browser google-chrome
 	@.ci/need fish fish
 	@.ci/need zsh zsh
