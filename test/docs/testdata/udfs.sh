@@ -21,6 +21,15 @@ in_python() {
 	END
 }
 
+handler() {
+	take >fraud.py
+	take >score.sql
+	expect sabot sql --csv -f score.sql <<-'END'
+		score
+		0.25
+	END
+}
+
 model() {
 	echo token-of-the-model >model.token
 	printf 'id,body\n1,It has a bug\n2,A question about billing\n' >tickets.csv
