@@ -73,7 +73,8 @@ def import_from(folder, package):
 
 def describe(error):
     """Returns the message of an exception, and then the frames of the user's code."""
-    frames = [f for f in traceback.extract_tb(error.__traceback__) if not f.filename.startswith(("<sabot", "<frozen"))]
+    machinery = ("<sabot", "<frozen", os.path.dirname(importlib.__file__))
+    frames = [f for f in traceback.extract_tb(error.__traceback__) if not f.filename.startswith(machinery)]
     if isinstance(error, SyntaxError):
         frames = []
     lines = traceback.format_exception_only(type(error), error) + traceback.format_list(frames[-10:])
