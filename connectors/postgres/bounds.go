@@ -16,10 +16,12 @@ import (
 	"github.com/sabot-stream/sabot/connectors/internal/ledger"
 )
 
-// Dropping, detaching, truncating or attaching a partition changes rows without the log, but none within the
-// bounds of the other partitions. The reader repairs the rest instead of copying the table again. The
-// partition's own bounds would not do, because it may have been attached with others in between. The reader
-// takes the keys to delete from the table's ledger, because the server no longer has them.
+// Dropping, detaching, truncating or attaching a partition changes rows without the log, but only within the
+// partition's bounds. The reader repairs these rows instead of copying the table again. It takes the keys to
+// delete from the table's ledger, because the server no longer has them.
+//
+// If the log has changes of such a partition, it may have had other bounds at that time. The repair then covers
+// all rows outside the partitions that have stayed as they were.
 
 // orderedTypes are those whose values the reader can compare as the server does.
 var orderedTypes = []uint32{pgtype.Int2OID, pgtype.Int4OID, pgtype.Int8OID, pgtype.DateOID, pgtype.TimestampOID,
@@ -140,8 +142,8 @@ func (t *capture) matcher(c int, b bound) func(ledger.Value) bool {
 	}
 }
 
-// repairPartitions schedules a repair of all rows outside the partitions that have stayed as they were. It
-// reports false if only a new copy can correct them.
+// repairPartitions schedules a repair of the rows of some partitions. It reports false if only a new copy
+// can correct them.
 func (t *capture) repairPartitions(changed []partition) bool {
 	isRepairing := t.at.Repair != nil
 	if t.at.Table.PartitionedBy == "" || t.State == nil || t.at.Resync || (t.at.Copying && !isRepairing) {
@@ -161,24 +163,34 @@ func (t *capture) repairPartitions(changed []partition) bool {
 	r.Intact = slices.DeleteFunc(slices.Clone(r.Intact), func(bound string) bool {
 		return slices.ContainsFunc(changed, func(p partition) bool { return p.Bound == bound })
 	})
-	if !r.hasBounds() {
-		return false
-	}
 	for _, p := range changed {
+		_, ok := parseBound(p.Bound)
+		r.IsWide = r.IsWide || !ok
+		if ok && !slices.Contains(r.Bounds, p.Bound) {
+			r.Bounds = append(slices.Clip(r.Bounds), p.Bound)
+		}
 		r.Partitions = append(slices.Clip(r.Partitions), p.OID)
 	}
 	t.at.beginRepair(&r)
 	return true
 }
 
-// deleteOutsideBounds delivers a delete for each row that the job has outside the intact partitions.
-func (f *feed) deleteOutsideBounds(ctx context.Context, t *capture) error {
+// widenRepair makes the table's repair cover all rows outside the intact partitions, and starts it over.
+func (f *feed) widenRepair(ctx context.Context, t *capture) error {
+	wide := *t.at.Repair
+	wide.IsWide = true
+	t.at.beginRepair(&wide)
+	return f.restart(ctx)
+}
+
+// deleteByBounds delivers a delete for each row that the job has, and that the bounds of a repair cover.
+func (f *feed) deleteByBounds(ctx context.Context, t *capture) error {
 	if t.ledger == nil {
 		return errBadRepair
 	}
 	c := slices.Index(t.columns, t.at.Table.PartitionedBy)
 	var matchers []func(ledger.Value) bool
-	for _, text := range t.at.Repair.Intact {
+	for _, text := range t.at.Repair.bounds() {
 		b, _ := parseBound(text) // repairPartitions has checked it
 		matches := t.matcher(c, b)
 		if matches == nil {
@@ -188,7 +200,8 @@ func (f *feed) deleteOutsideBounds(ctx context.Context, t *capture) error {
 	}
 	// The ledger loses these rows when their chunks pass it.
 	err := t.ledger.Scan(ctx, func(row ledger.Row) error {
-		if slices.ContainsFunc(matchers, func(matches func(ledger.Value) bool) bool { return matches(row[c]) }) {
+		isWithin := slices.ContainsFunc(matchers, func(matches func(ledger.Value) bool) bool { return matches(row[c]) })
+		if isWithin == t.at.Repair.IsWide {
 			return nil
 		}
 		for column, v := range row {

@@ -199,6 +199,8 @@ func (s *logStream) checkPartition(ctx context.Context, t *capture, oid uint32) 
 	}
 	switch p := t.at.Table.partition(oid); {
 	case !t.source.mirrors() && t.at.Resync: // the user has accepted the loss
+	case t.at.Repair.covers(oid) && !t.at.Repair.IsWide:
+		return s.widenRepair(ctx, t)
 	case t.at.Repair.covers(oid): // its rows are read again after this change
 	case p == nil:
 		return s.resnapshot(ctx, t, "a partition was created and removed again")

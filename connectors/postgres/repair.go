@@ -19,20 +19,29 @@ import (
 // following the log, and under the next snapshot the feed takes two steps:
 //
 //	delete the matching rows that the job may have, and the table lacks    deleteMissing
-//	or, for a changed partition, all that the job has                      deleteOutsideBounds
+//	or, for a changed partition, all that the job has                      deleteByBounds
 //	return the matching rows of the table as updates                       copier.go
 
 // repair is the predicate of a repair. It is immutable.
 type repair struct {
 	Keys [][]string `json:"keys,omitempty"` // as for connectors.Capture.Repair
-	// If Partitions have changed, which the table may no longer have, the repair covers all rows outside the
-	// bounds in Intact.
-	Intact     []string `json:"intact,omitempty"`
+	// Partitions have changed, and the table may no longer have them. The repair covers the rows within their
+	// Bounds or, with IsWide, all rows outside the bounds in Intact.
 	Partitions []uint32 `json:"partitions,omitempty"`
+	Bounds     []string `json:"bounds,omitempty"`
+	Intact     []string `json:"intact,omitempty"`
+	IsWide     bool     `json:"wide,omitempty"`
 }
 
 // hasBounds reports whether the repair deletes rows that it may have to return again. r may be nil.
-func (r *repair) hasBounds() bool { return r != nil && len(r.Intact) > 0 }
+func (r *repair) hasBounds() bool { return r != nil && len(r.Partitions) > 0 }
+
+func (r *repair) bounds() []string {
+	if r.IsWide {
+		return r.Intact
+	}
+	return r.Bounds
+}
 
 // covers reports whether the repair replaces all rows of a partition. r may be nil.
 func (r *repair) covers(partition uint32) bool {
@@ -91,16 +100,16 @@ func (t *capture) repairedKeys() (keys [][]string) {
 
 // repairPredicate returns the condition for the rows that the table's repair replaces.
 func (t *capture) repairPredicate() string {
-	keys := t.at.Table.keyIn(t.repairedKeys())
-	if !t.at.Repair.hasBounds() {
-		return "(" + keys + ")"
-	}
-	var intact []string
-	for _, text := range t.at.Repair.Intact {
+	conditions := []string{"false"}
+	for _, text := range t.at.Repair.bounds() {
 		b, _ := parseBound(text) // repairPartitions has checked it
-		intact = append(intact, b.condition(t.at.Table.PartitionedBy))
+		conditions = append(conditions, b.condition(t.at.Table.PartitionedBy))
 	}
-	return "(" + keys + " or not (" + strings.Join(intact, " or ") + "))"
+	bounded := "(" + strings.Join(conditions, " or ") + ")"
+	if t.at.Repair.IsWide {
+		bounded = "not " + bounded
+	}
+	return "(" + t.at.Table.keyIn(t.repairedKeys()) + " or " + bounded + ")"
 }
 
 // deleteMissing delivers the deletes of a repair, as the transaction of db sees the table. They
@@ -111,7 +120,7 @@ func (f *feed) deleteMissing(ctx context.Context, db *pgx.Conn, t *capture) erro
 		return errBadRepair
 	}
 	if t.at.Repair.hasBounds() {
-		if err := f.deleteOutsideBounds(ctx, t); err != nil || len(t.at.Repair.Keys) == 0 {
+		if err := f.deleteByBounds(ctx, t); err != nil || len(t.at.Repair.Keys) == 0 {
 			return err
 		}
 	}
