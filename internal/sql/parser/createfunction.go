@@ -83,7 +83,8 @@ func (p *parser) signature() *CreateFunction {
 	if p.take("(") {
 		f.Parameters = []FunctionParameter{}
 		p.take("*")
-		if t := p.peek(0); p.take("table", ")") {
+		t := p.peek(0)
+		if p.take("table", ")") {
 			f.TakesTable, f.Parameters = true, []FunctionParameter{{Type: &TypeName{Span: t.Span, Name: "table"}}}
 			return f
 		}
