@@ -226,7 +226,7 @@ func TestSQS(t *testing.T) {
 	r.compare(r.totals(), want)
 }
 
-// chDB is ClickHouse's engine as a library. It locks its folder, so two processes cannot write at once.
+// The engine runs as the library chdb, which locks its folder, so two processes cannot write at once.
 func TestClickHouse(t *testing.T) {
 	r, folder := newRecipe(t, "clickhouse"), t.TempDir()
 	t.Setenv("CLICKHOUSE_URL", "chdb://"+folder)
