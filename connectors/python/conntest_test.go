@@ -26,7 +26,8 @@ func lines(t *testing.T) (_ connectors.Source, folder string) {
 	t.Parallel()
 	folder = t.TempDir()
 	appendLines(t, folder, "a")
-	return sourceOf(t, declare(t, "(k bigint, v bigint)", "handler = 'handlers:Lines', args.folder = '"+folder+"'")), folder
+	table := declare(t, "(k bigint, v bigint)", "handler = 'handlers:Lines', args.folder = '"+folder+"'")
+	return sourceOf(t, table), folder
 }
 
 // The suites for sources and sinks each start dozens of interpreters.
@@ -103,7 +104,8 @@ func TestUpserts(t *testing.T) {
 			for line := range strings.Lines(outputs(t, folder)[filepath.Base(path)]) {
 				var row map[string]string
 				check(t, json.Unmarshal([]byte(line), &row))
-				if content[row["k"]] = row["v"]; row["_op"] == "delete" {
+				content[row["k"]] = row["v"]
+				if row["_op"] == "delete" {
 					delete(content, row["k"])
 				}
 			}
@@ -134,7 +136,8 @@ func TestExactlyOnce(t *testing.T) {
 		})
 	})
 	check(t, job.Start("--until-idle").Wait())
-	if slices.Sort(want); !slices.Equal(w.Lines("out"), want) {
+	slices.Sort(want)
+	if !slices.Equal(w.Lines("out"), want) {
 		t.Errorf("got %q, want %q", w.Lines("out"), want)
 	}
 }

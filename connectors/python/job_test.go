@@ -48,7 +48,8 @@ func TestValues(t *testing.T) {
 		`{"n":1,"at":"datetime.datetime(2026, 1, 2, 2, 0, tzinfo=datetime.timezone.utc)","day":"datetime.date(2026, 1, 2)",`+
 			`"price":"Decimal('1.50')","raw":"b'\\x00\\xff'","doc":"{\"a\": 1.10}","tags":["x",null],`+
 			`"wait":"1 day 00:00:02.000003","f":0.5,"name":"00000000-0000-0000-0000-000000000001"}`,
-		`{"n":2,"at":null,"day":null,"price":null,"raw":null,"doc":"{\"a\": [1]}","tags":null,"wait":null,"f":null,"name":"text"}`)
+		`{"n":2,"at":null,"day":null,"price":null,"raw":null,"doc":"{\"a\": [1]}","tags":null,`+
+			`"wait":null,"f":null,"name":"text"}`)
 	w.Expect("dead-letters ls", 0, "three", "NaN", `column "doc"`, "outside the years")
 }
 
@@ -63,7 +64,8 @@ func TestRowsWithAKeyAreUpserts(t *testing.T) {
 	w := newJob(t, `create table src (k int primary key, v text)
 			with (connector = 'python', handler = 'handlers:Lines', args.folder = 'DIR', args.size = 3);
 		create materialized view v as select v, count(*) from src group by v`)
-	appendLines(t, w.Dir, "a", `{"k":1,"v":"a"}`, `{"k":2,"v":"a"}`, `{"k":1,"v":"b"}`, `{"v":"no key"}`, `{"k":3,"v":"b"}`)
+	appendLines(t, w.Dir, "a", `{"k":1,"v":"a"}`, `{"k":2,"v":"a"}`, `{"k":1,"v":"b"}`, `{"v":"no key"}`,
+		`{"k":3,"v":"b"}`)
 	w.Expect("run --until-idle", 0)
 	wantRows(t, w, "table j.v order by 1", "a,1 b,2")
 	appendLines(t, w.Dir, "a", `{"k":"bad"}`, `{"k":2,"_op":"delete"}`, `{"k":9,"_op":"delete"}`, `{"k":3,"v":"c"}`)
@@ -107,7 +109,8 @@ func TestInvocationsCountEachMessageOnce(t *testing.T) {
 
 func TestSplitsMoveBetweenWorkers(t *testing.T) {
 	w := newJob(t, "")
-	text := `create table src (n int) with (connector = 'python', handler = 'handlers:Lines', args.folder = '` + w.Dir + `');
+	text := `create table src (n int) with (connector = 'python', handler = 'handlers:Lines',
+			args.folder = '` + w.Dir + `');
 		create materialized view v as select count(*), count(distinct n) as different from src`
 	c := runtest.NewCluster(t, func() *sabot.Job { return sqljob.Parse("meters.sql", text, nil) })
 	w.Put("a.log", "")
@@ -192,7 +195,8 @@ func TestArgumentsStayOutOfTheBucket(t *testing.T) {
 	}))
 	p, err := w.Job().Plan()
 	check(t, err)
-	if shown += fmt.Sprintf("%+v", p.Script); strings.Contains(shown, "hunter22") || !strings.Contains(shown, "args.marker") {
+	shown += fmt.Sprintf("%+v", p.Script)
+	if strings.Contains(shown, "hunter22") || !strings.Contains(shown, "args.marker") {
 		t.Errorf("%q", shown)
 	}
 }

@@ -85,7 +85,8 @@ func appendLines(t *testing.T, folder, split string, lines ...string) {
 
 func record(t *testing.T, schema *arrow.Schema, lines ...string) arrow.RecordBatch {
 	t.Helper()
-	rows, _, err := array.RecordFromJSON(memory.DefaultAllocator, schema, strings.NewReader("["+strings.Join(lines, ",")+"]"))
+	text := "[" + strings.Join(lines, ",") + "]"
+	rows, _, err := array.RecordFromJSON(memory.DefaultAllocator, schema, strings.NewReader(text))
 	check(t, err)
 	return rows
 }
