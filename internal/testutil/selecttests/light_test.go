@@ -34,7 +34,7 @@ var testModules = []string{
 // library; the tests that compare SQL jobs with PostgreSQL need it.
 var testConnectors = []string{
 	"callback", "channel", "conntest", "datagen", "file", "internal", "jobview", "nexmark", "option", "postgres",
-	"python", "silence", "stdout", "tick",
+	"python", "rowhash", "silence", "stdout", "tick",
 }
 
 // unitTier describes the unit tier of this module.
