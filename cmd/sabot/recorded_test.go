@@ -14,12 +14,11 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
+	jobrun "github.com/sabot-stream/sabot/run"
 )
 
-// Each folder in testdata/recorded is named after a format, and has a script and the bucket that a build of
-// that format wrote for the first two steps of the input. All later versions must resume it, so a folder is
-// never changed or recorded again.
-var recordBucket = flag.Bool("record", false, "record the bucket of the current format, if it has none")
+// recordBucket is explained in testdata/recorded/README.md.
+var recordBucket = flag.Bool("record", false, "record a bucket for each folder in testdata/recorded that has none")
 
 // recordedOrder returns the row of an order after a step, or "null".
 func recordedOrder(id, step int) string {
@@ -89,17 +88,36 @@ func runRecordedJob(t *testing.T, steps []int, flags ...string) {
 	t.Helper()
 	for _, step := range steps {
 		writeRecordedInput(t, step)
+		if !hasScript() {
+			runRecordedGoJob(t, step)
+			continue
+		}
 		wantOutput(t, "[exit 0]", append([]string{"run", "shop.sql", "--until-idle", "--lanes=2"}, flags...)...)
+	}
+}
+
+func hasScript() bool {
+	_, err := os.Stat("shop.sql")
+	return err == nil
+}
+
+// runRecordedGoJob lets the input end with the last step, because some operators emit only then.
+func runRecordedGoJob(t *testing.T, step int) {
+	t.Helper()
+	watch := time.Second
+	if step == 2 {
+		watch = 0
+	}
+	options := jobrun.Options{Bucket: "bucket", Lanes: 2, CacheSize: -1, UntilIdle: watch > 0}
+	if _, err := jobrun.Run(t.Context(), recordedGoJob(watch), options); err != nil {
+		t.Fatal(err)
 	}
 }
 
 // recordedViews returns the rows of each view of the job, and of the queries that its script lists, by query.
 func recordedViews(t *testing.T) map[string]string {
 	t.Helper()
-	script, err := os.ReadFile("shop.sql")
-	if err != nil {
-		t.Fatal(err)
-	}
+	script := []byte(sourceOf(t, "*.sql"))
 	var queries []string
 	for _, match := range regexp.MustCompile(`MATERIALIZED VIEW (\w+)`).FindAllSubmatch(script, -1) {
 		queries = append(queries, fmt.Sprintf("select v::text from shop.%s v order by 1", match[1]))
@@ -123,16 +141,18 @@ func TestRecordedBucketsResume(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	current := filepath.Join(root, strconv.Itoa(checkpoint.Format))
-	if _, err := os.Stat(filepath.Join(current, "bucket")); err != nil {
-		if !*recordBucket {
-			t.Fatalf("format %d has no bucket: put a script into %s, and run this test with -record", checkpoint.Format, current)
-		}
-		record(t, current)
+	if current, _ := filepath.Glob(filepath.Join(root, strconv.Itoa(checkpoint.Format)+"*")); len(current) == 0 {
+		t.Errorf("format %d has no bucket: %s/README.md says how to add one", checkpoint.Format, root)
 	}
-	folders, _ := filepath.Glob(filepath.Join(root, "*"))
+	folders, _ := filepath.Glob(filepath.Join(root, "[0-9]*"))
 	for _, folder := range folders {
 		t.Run(filepath.Base(folder), func(t *testing.T) {
+			if _, err := os.Stat(filepath.Join(folder, "bucket")); err != nil {
+				if !*recordBucket {
+					t.Fatal("the folder has no bucket: run this test with -record")
+				}
+				record(t, folder)
+			}
 			enterCopyOf(t, folder)
 			if err := os.RemoveAll("bucket"); err != nil {
 				t.Fatal(err)
@@ -141,7 +161,11 @@ func TestRecordedBucketsResume(t *testing.T) {
 			want := recordedViews(t)
 
 			// Without its rules, the optimizer stands in for a later one that chooses other plans.
-			for _, flags := range [][]string{nil, {"--disable-rule=" + strings.Join(plan.SQLRules(), ",")}} {
+			variants := [][]string{nil}
+			if hasScript() {
+				variants = append(variants, []string{"--disable-rule=" + strings.Join(plan.SQLRules(), ",")})
+			}
+			for _, flags := range variants {
 				// The input of the first steps is gone, so a view cannot be right by being built again.
 				enterCopyOf(t, folder)
 				runRecordedJob(t, []int{2}, flags...)
@@ -156,7 +180,7 @@ func TestRecordedBucketsResume(t *testing.T) {
 	}
 }
 
-// record writes the bucket for the script in a folder.
+// record writes the bucket for the job in a folder.
 func record(t *testing.T, folder string) {
 	enterCopyOf(t, folder)
 	runRecordedJob(t, []int{0})

@@ -1,0 +1,7 @@
+-- The job of this bucket is recordedGoJob. These queries read its views.
+-- check: select v::text from shop.handles v order by 1
+-- check: select v::text from shop.ordered v order by 1
+-- check: select v::text from shop.sevens v order by 1
+-- check: select store, n from shop.centuries order by 1
+-- check: select v::text from shop.totals v order by 1
+-- check: select v::text from shop.runs v order by 1
