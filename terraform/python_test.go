@@ -43,7 +43,7 @@ func TestPythonExample(t *testing.T) {
 	coordinator.wait("a healthy coordinator", coordinator.healthy)
 }
 
-// enterImage is a script that runs the entry point of an unpacked image, with the image's variables.
+// enterImage is a script that runs the program of an unpacked image, with the image's variables.
 // The process sees the image's files, read-only, and this machine's network and temporary folder.
 const enterImage = `#!/bin/sh
 export %s

@@ -9,8 +9,8 @@
 //
 // An image with Python has three more layers: Debian's interpreter, the job's requirements, and its
 // code. The SBOM omits them, but scanners find the metadata of both kinds of package. Debian's
-// archive, unlike a base image, needs no registry, and brings neither a shell nor a package manager.
-// These images change whenever Debian or the package index has a newer version.
+// archive, unlike a base image, needs no registry, and brings no shell or package manager. These
+// images change whenever Debian or the package index has a newer version.
 package image
 
 import (
@@ -46,8 +46,11 @@ func New(name string, programs ...program.Program) (*Image, error) {
 	return assemble(name, programs, func(image v1.Image, _ string) (v1.Image, error) { return image, nil })
 }
 
+// extension adds to the image for an architecture.
+type extension func(image v1.Image, arch string) (v1.Image, error)
+
 // assemble passes the image of each architecture through extend, and returns their index.
-func assemble(name string, programs []program.Program, extend func(v1.Image, string) (v1.Image, error)) (*Image, error) {
+func assemble(name string, programs []program.Program, extend extension) (*Image, error) {
 	common, err := base()
 	if err != nil {
 		return nil, err

@@ -124,11 +124,11 @@ func (job Python) system(ctx context.Context, arch string) ([]files.File, error)
 }
 
 // withoutSabot overrides the requirement sabot-stream. The image has the program already, and the
-// program supplies what handlers import from that package.
+// program supplies the class Retry, which handlers import from that package.
 const withoutSabot = "sabot-stream ; sys_platform == 'none'\n"
 
 // requirements installs requirements.txt for an architecture. That takes uv, because pip evaluates
-// a marker such as sys_platform for the machine that runs it, even with --platform.
+// a marker such as sys_platform for the machine that runs it, whatever the target platform.
 func (job Python) requirements(ctx context.Context, arch string) ([]files.File, error) {
 	if _, err := os.Stat(filepath.Join(job.Folder, "requirements.txt")); errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
@@ -161,7 +161,7 @@ func (job Python) requirements(ctx context.Context, arch string) ([]files.File, 
 	})
 }
 
-// code returns the job's own files. It takes only scripts, modules and what Include selects,
+// code returns the job's own files. It takes only scripts, modules and the matches of Include,
 // because the folder may also hold credentials, input and state.
 func (job Python) code() ([]files.File, error) {
 	used := map[string]bool{} // by pattern

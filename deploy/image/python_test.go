@@ -71,7 +71,7 @@ func TestPythonInContainer(t *testing.T) {
 	}
 }
 
-// This machine cannot run the image for the other architecture, but can check what it consists of.
+// This machine cannot run the image for the other architecture, but can check its files.
 func TestPythonForAnotherArchitecture(t *testing.T) {
 	arch, machine := "arm64", elf.EM_AARCH64
 	if runtime.GOARCH == arch {

@@ -37,7 +37,7 @@ func run(ctx context.Context, args []string) error {
 	push := flags.String("push", "", "registry, name and tag to push to, such as ghcr.io/me/flights:1")
 	var python image.Python
 	flags.StringVar(&python.Folder, "python", "", "`folder` of a job whose Python code and requirements.txt to add")
-	include := flags.String("include", "", "`patterns` of more files in that folder than *.sql and *.py, separated by spaces")
+	include := flags.String("include", "", "`patterns` of files to add besides *.sql and *.py, separated by spaces")
 	flags.StringVar(&python.Mirror, "debian", image.DebianMirror, "`URL` of the mirror that supplies Python")
 	flags.StringVar(&python.UV, "uv", "uv", "`program` that installs the requirements")
 	flags.Usage = func() {

@@ -1,7 +1,7 @@
 // Package debian unpacks the packages of a Debian release for any architecture, without dpkg.
 //
-// It runs no maintainer scripts, so it suits libraries and interpreters, but not services. It checks each
-// package against the mirror's index, and relies on TLS for the index itself.
+// It runs no maintainer scripts, so it suits libraries and interpreters, but not services. It checks
+// each package against the mirror's index, and relies on TLS for the index itself.
 package debian
 
 import (
@@ -93,9 +93,10 @@ func (r Release) Unpack(ctx context.Context, names ...string) ([]files.File, err
 // archive, because a point release may supersede it.
 func (r Release) index(ctx context.Context) (map[string]entry, error) {
 	newest := map[string]entry{}
-	for _, from := range []struct{ folder, suite string }{{"debian", r.Suite}, {"debian-security", r.Suite + "-security"}} {
-		archive := strings.TrimSuffix(r.Mirror, "/") + "/" + from.folder
-		text, err := readIndex(ctx, fmt.Sprintf("%s/dists/%s/main/binary-%s/Packages.xz", archive, from.suite, r.Arch))
+	for _, suffix := range []string{"", "-security"} {
+		archive := strings.TrimSuffix(r.Mirror, "/") + "/debian" + suffix
+		url := fmt.Sprintf("%s/dists/%s/main/binary-%s/Packages.xz", archive, r.Suite+suffix, r.Arch)
+		text, err := readIndex(ctx, url)
 		if err != nil {
 			return nil, fmt.Errorf("read Debian's index of packages: %w", err)
 		}

@@ -31,7 +31,8 @@ func serveMirror(t *testing.T, packages ...[4]string) (Release, fstest.MapFS) {
 		}
 		add("debian-binary", []byte("2.0\n"))
 		add("control.tar.gz", tarOf(t, files.File{Path: "./control", Body: []byte(control)}))
-		add("data.tar.gz", tarOf(t, files.Dir("./usr"), files.File{Path: "./usr/" + name}, files.File{Path: "./usr/share/man/a"}))
+		add("data.tar.gz", tarOf(t, files.Dir("./usr"), files.File{Path: "./usr/" + name},
+			files.File{Path: "./usr/share/man/a"}))
 		mirror[p[0]+"/"+name+".deb"] = &fstest.MapFile{Data: body.Bytes()}
 		indexes[p[0]] += fmt.Sprintf("%sDepends: %s\nFilename: %s.deb\nSHA256: %x\n\n", control, p[3], name,
 			sha256.Sum256(body.Bytes()))
