@@ -38,6 +38,8 @@ type term struct {
 	flags  startup.Flags
 	start  startup.Start
 	driver *coord.Driver
+	// ended gets the last manifest of a term without an error, before its companions stop. It may be nil.
+	ended func(*pb.Manifest)
 }
 
 // newTerm creates the coordinator for a start. tune, which may be nil, adjusts its options to the
@@ -76,7 +78,7 @@ func (l *leader) newTerm(flags startup.Flags, start startup.Start, tune func(*co
 	h.activity.driver.Store(driver)
 	h.activity.syncs.Begin(driver, start.Manifest.Run)
 	h.activity.started.Store(true)
-	return term{flags, start, driver}
+	return term{flags: flags, start: start, driver: driver}
 }
 
 // run runs a term until the job finishes, fails or is stopped. The companions run concurrently,
@@ -97,6 +99,9 @@ func (l *leader) run(ctx context.Context, t term, companions ...func(context.Con
 
 	last, err := t.driver.Run(work, t.start.Manifest, t.start.Last.Version)
 	cause := context.Cause(work)
+	if err == nil && t.ended != nil {
+		t.ended(last)
+	}
 	stop(nil)
 	running.Wait()
 	if overlap := l.starter.overlap; overlap != nil {

@@ -109,6 +109,7 @@ func (p localPair) runTerm(ctx context.Context, flags startup.Flags, start start
 	config.Name, config.Hold = "local", flags.Drain
 	w := p.executor.newWorker(config, graph)
 	t := p.leader.newTerm(flags, start, nil)
+	t.ended = w.NotifyReaders
 	if flags.Drain {
 		t.driver.RequestDrain()
 	}

@@ -163,7 +163,6 @@ func (g *group) initReporting(manifest *pb.Manifest) {
 
 // stop ends the group's goroutines, waits for them and releases its memory.
 func (g *group) stop() {
-	g.notifyReaders() // a short run stops right after its last commit, which a queue must acknowledge
 	g.cancel()
 	g.goroutines.Wait()
 	g.publisher.wg.Wait()
@@ -257,18 +256,18 @@ func (g *group) serveManifests(ctx context.Context) {
 		select {
 		case manifest := <-g.manifests:
 			g.publisher.start(ctx, manifest)
-			g.notifyReaders()
+			g.notifyReaders(manifest)
 		case <-ctx.Done():
 			return
 		}
 	}
 }
 
-// notifyReaders tells the readers of the latest commit, unless they know it.
-func (g *group) notifyReaders() {
+// notifyReaders tells the readers of a commit, unless they know of that checkpoint or a later one.
+func (g *group) notifyReaders(manifest *pb.Manifest) {
 	g.notifying.Lock()
 	defer g.notifying.Unlock()
-	if manifest := g.manifest.Load(); manifest != g.notified {
+	if g.notified == nil || manifest.Epoch > g.notified.Epoch {
 		g.lanes.NotifyReaders(manifest)
 		g.notified = manifest
 	}

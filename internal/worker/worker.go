@@ -352,7 +352,20 @@ func (w *Worker) restart(ctx context.Context, a *pb.Assignment) error {
 	return nil
 }
 
+// NotifyReaders tells the worker's readers of the last commit of its term. A caller that cancels Run
+// must do so first, because the message with that commit may still be unread.
+func (w *Worker) NotifyReaders(last *pb.Manifest) {
+	if g := w.group.Load(); g != nil {
+		g.notifyReaders(last)
+	}
+}
+
 func (w *Worker) stopGroup() {
+	// A short run stops right after its last commit, which a queue must acknowledge. This precedes the
+	// swap, because the caller of NotifyReaders cancels the readers as soon as it finds no group.
+	if g := w.group.Load(); g != nil {
+		g.notifyReaders(g.manifest.Load())
+	}
 	if g := w.group.Swap(nil); g != nil {
 		g.stop()
 		if logs := g.lanes.RetainedLogs(); logs != nil {
