@@ -14,7 +14,7 @@ export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath -tags=disable_grpc_module
 .PHONY: goflags flakes test-integration test-full test-all fuzz integration-tools full-tools postgres helm kubernetes sql-clients jdbc
 .PHONY: wheel python-packages python-tools recipes
 .PHONY: iceberg-readers iceberg-writers postgres18 mysql mariadb
-.PHONY: bench-dbsp bench-report bench-programs bench-page page-libraries
+.PHONY: bench-dbsp bench-python bench-report bench-programs bench-page page-libraries
 .PHONY: docs reference cluster cluster-burst cluster-kill cluster-scale cluster-status cluster-down
 
 help: ## list the targets
@@ -218,6 +218,14 @@ bench-pebble: ## compare state access with Pebble: make bench-pebble ARGS="--qui
 
 bench-dbsp: bin/bench-dbsp build ## compare with Feldera's DBSP: make bench-dbsp ARGS="--only top"; needs Rust 1.95
 	bin/sabot-bench dbsp $(ARGS)
+
+bench-python: .tools/bytewax/installed build ## compare a process function in Python with Bytewax; needs Linux and Python
+	.tools/bytewax/bin/python bench/python/compare.py bin/sabot $(ARGS)
+
+.tools/bytewax/installed:
+	python3 -m venv $(@D)
+	$(@D)/bin/pip install -q --disable-pip-version-check bytewax==0.21.1
+	@touch $@
 
 bench-flink: bin/flink ## compare with Apache Flink: make bench-flink QUERIES=flights,q4 EVENTS=5M; needs Java 17 and Maven
 	$(GO) run ./bench/flink $(if $(QUERIES),-queries $(QUERIES)) $(if $(EVENTS),-events $(EVENTS)) $(ARGS)

@@ -4,18 +4,14 @@ import (
 	"cmp"
 	"fmt"
 	"math/rand/v2"
-	"os"
 	"slices"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
 
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/objstore/mem"
-	"github.com/sabot-stream/sabot/run"
 	"github.com/sabot-stream/sabot/sql"
-	"github.com/sabot-stream/sabot/sql/sqljob"
 )
 
 const timedRows = `set max_bad = '100%';
@@ -225,36 +221,4 @@ func TestProcessFunctionInATimeZone(t *testing.T) {
 	play(t, "set timezone = 'Asia/Tokyo';"+timedRows+reminders+
 		"create materialized view v as select max(at)::text as at from f(table t partition by k order by at)")
 	expect(t, "v", "at", "2001-01-01 10:00:24")
-}
-
-// BenchmarkProcessFunction counts the rows of a million keys. It reports the CPU time of all processes.
-func BenchmarkProcessFunction(b *testing.B) {
-	b.Chdir(b.TempDir())
-	const keys, rows = 1_000_000, 3_000_000
-	lines, r := []byte("k\n"), rand.New(rand.NewPCG(1, 1))
-	for range rows / keys {
-		for _, k := range r.Perm(keys) {
-			lines = fmt.Appendf(lines, "user%d\n", k)
-		}
-	}
-	if err := os.WriteFile("in.csv", lines, 0o600); err != nil {
-		b.Fatal(err)
-	}
-	const script = `create function f(table) returns table (n bigint) language python as $$
-		n = key.state["n"] = key.state.get("n", 0) + 1
-		yield {"n": n}
-		$$; create materialized view v as select n, count(*) from f(table 'in.csv' partition by k) group by n`
-	cpuTime := func() (used time.Duration) {
-		for _, who := range []int{syscall.RUSAGE_SELF, syscall.RUSAGE_CHILDREN} {
-			var usage syscall.Rusage
-			_ = syscall.Getrusage(who, &usage) // the arguments are valid
-			used += time.Duration(usage.Utime.Nano() + usage.Stime.Nano())
-		}
-		return used
-	}
-	began := cpuTime()
-	for b.Loop() {
-		runUntilIdle(b, sqljob.Parse("shop.sql", script, nil), run.Options{Bucket: b.TempDir(), Memory: 512 << 20})
-	}
-	b.ReportMetric(float64((cpuTime()-began).Microseconds())/float64(b.N*rows), "cpu-µs/row")
 }
