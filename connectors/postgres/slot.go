@@ -117,6 +117,13 @@ func (f *feed) skipGap(ctx context.Context, kind connectors.ChangeKind, why stri
 	// The gap affects all tables. A snapshot repairs a mirrored table, so a request for one of them
 	// extends to all. The other tables lose changes, which the user must accept for each.
 	requested := slices.ContainsFunc(f.tables, func(t *capture) bool { return t.at.Resync })
+	// The error should name a mirrored table. One that names only a query's source would fail the
+	// query's views, although the job must stop.
+	for _, t := range f.tables {
+		if t.source.takesUpserts() && t.source.mirrors() && t.at.follows() && !t.SkipLost && !requested {
+			return t.logChanged(kind, why)
+		}
+	}
 	for _, t := range f.tables {
 		switch {
 		case !t.at.follows():

@@ -197,3 +197,21 @@ func TestViewLosesTable(t *testing.T) {
 		expect(12, 0)
 	})
 }
+
+// The loss of the log concerns the whole mirror, so the job stops instead of failing its views.
+func TestLostSlotFailsNoView(t *testing.T) {
+	tier.Integration(t)
+	t.Parallel()
+	r := newVerifyRig(t, "postgres")
+	r.fill("a", ", primary key (id)", 3)
+	r.more = func() string { return "create materialized view v as select count(*) from shop.a;" }
+	r.run()
+	r.from.DropSlots()
+	if err := r.tryRun(); err == nil || !strings.Contains(err.Error(), "--resnapshot") {
+		t.Errorf("got the error %v, want the advice to take a new snapshot", err)
+	}
+	if failed := checkpoint.FailedResults(r.Manifest()); len(failed) > 0 {
+		t.Errorf("%s has failed: %s", failed[0].Name, failed[0].Failure.Error)
+	}
+	r.run("shop")
+}
