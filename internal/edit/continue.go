@@ -252,6 +252,9 @@ func (f *follower) whyNot(n, s *plan.Node, isSame bool) string {
 	case n.Over != nil && !f.keepsRunningResults(n, s):
 		return "its window functions have changed"
 	}
+	if why := f.whyNotCall(n, s); why != "" {
+		return why
+	}
 	for i := range n.Inputs {
 		if why := f.whyNotKey(f.next.input(n, i), f.stored.input(s, i)); why != "" && n.GroupsByKey() {
 			return why

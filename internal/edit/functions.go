@@ -84,11 +84,37 @@ func matchCall(s *plan.Node, next *graph) function {
 		}
 		id := n.FunctionID()
 		isSuccessor := n.Process.Call.KeepsState && nameOf(id) == nameOf(s.FunctionID())
-		if (id == s.FunctionID() || isSuccessor) && (f.next == nil || n.Name == writtenName(s)) {
+		switch {
+		case id != s.FunctionID() && !isSuccessor: // it is other code
+		case gainsTTL(n, s):
+			f.name = s.FunctionID() + " without a TTL"
+		case f.next == nil || n.Name == writtenName(s):
 			f.name, f.next = id, n
 		}
 	}
 	return f
+}
+
+// gainsTTL reports whether a process function of SQL needs times of last use that the stored state
+// lacks.
+func gainsTTL(n, s *plan.Node) bool { return s.Process.Call.TTL == 0 && n.Process.Call.TTL > 0 }
+
+// whyNotCall explains why a process function of SQL cannot continue with the state of s, or
+// returns "".
+func (c *comparison) whyNotCall(n, s *plan.Node) string {
+	switch {
+	case n.Process == nil || s.Process == nil || (n.Process.Call == nil && s.Process.Call == nil):
+		return ""
+	case n.Process.Call == nil || s.Process.Call == nil:
+		return "it belongs to another function"
+	case gainsTTL(n, s):
+		return "the function now has a ttl, and the state does not record when it was last used"
+	case c.next.functions[n].name != c.stored.functions[s].name:
+		return "it belongs to another function, or to a version that the new one does not continue with keep_state"
+	case n.Process.InTimeOrder != s.Process.InTimeOrder:
+		return "the call has gained or lost ORDER BY, so its timers follow another clock"
+	}
+	return ""
 }
 
 // pathsToNames describes each way from a node to a named one: the functions that it passes, and the
