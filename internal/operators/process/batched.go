@@ -224,6 +224,24 @@ func (x *batched) stopTimers(out operator.Collector) error {
 	return nil
 }
 
+// dropTimers removes all timers with their times. Otherwise a key would seem to have a timer if the
+// job resumes with more input.
+func (x *batched) dropTimers(out operator.Collector) error {
+	for dropped := 0; ; dropped++ {
+		if dropped%timersPerBatch == 0 && !x.p.keys.Complete() {
+			if err := x.p.keys.Reclaim(); err != nil {
+				return err
+			}
+		}
+		t, ok := x.timers.Pop(base.EndOfTime)
+		if !ok {
+			out.Dropped(dropped)
+			return nil
+		}
+		x.p.keys.Clear(t.Slot, x.timer.col)
+	}
+}
+
 // load starts a batch for the keys in slots.
 func (x *batched) load() {
 	w := &x.work

@@ -307,7 +307,11 @@ func (p *process) Watermark(w base.Time, out operator.Collector) error {
 	}
 	// At the end of input, processing-time timers can no longer fire.
 	if w == base.EndOfTime && p.wallTimers != nil {
-		out.Dropped(p.wallTimers.Clear())
+		if p.batched == nil {
+			out.Dropped(p.wallTimers.Clear())
+		} else if err := p.batched.dropTimers(out); err != nil {
+			return err
+		}
 	}
 	if w != base.EndOfTime {
 		p.expiryTime = w
