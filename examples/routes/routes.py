@@ -15,5 +15,6 @@ def spells(route, flight):
     if last is None:
         route.timer = datetime.max
     elif flight.date - last > QUIET:
-        yield {"quiet_from": last, "resumed_at": flight.date, "gap_minutes": (flight.date - last) // timedelta(minutes=1)}
+        minutes = (flight.date - last) // timedelta(minutes=1)
+        yield {"quiet_from": last, "resumed_at": flight.date, "gap_minutes": minutes}
     route.state["last"] = flight.date.isoformat()

@@ -26,6 +26,7 @@ func TestPythonHandlers(t *testing.T) {
 		"job/failing.py": "import ctypes, time\ndef hangs(x):\n  time.sleep(99)\ndef raises(x):\n  return x / 0\n" +
 			"def crashes(x):\n  ctypes.string_at(0)",
 		"elsewhere.py": "def f(x): return 1",
+		"<command>":    "",
 	} {
 		write(t, name, text)
 	}
@@ -51,5 +52,9 @@ func TestPythonHandlers(t *testing.T) {
 		if got := runFile(t, session, "job/job.sql", script); !strings.Contains(got, want) {
 			t.Errorf("%s gives %q, want %q", handler, got, want)
 		}
+	}
+	const script = "create function g(x int) returns int language python with (handler = 'elsewhere:f')"
+	if got := runFile(t, session, "<command>", script); !strings.Contains(got, "No module named") {
+		t.Errorf("a script without a file imports from the working folder: %q", got)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"strings"
 )
 
 // Handler names an object in a Python module. The zero value names none.
@@ -23,6 +24,10 @@ func NewHandler(name, script string) (Handler, error) {
 		return Handler{}, errors.New("a handler is a module and a name in it, as in 'fraud:score' for fraud.py")
 	}
 	h := Handler{Name: name}
+	// These stand for scripts without a file. A producer of input could create a file with such a name.
+	if strings.HasPrefix(script, "<") || strings.HasPrefix(script, "env:") {
+		return h, nil
+	}
 	if info, err := os.Stat(script); err == nil && info.Mode().IsRegular() {
 		h.Folder, _ = filepath.Abs(filepath.Dir(script)) // without a working folder, it stays empty
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/sabot-stream/sabot/arrow/vector"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/expr/jsontext"
+	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/udf"
 )
 
@@ -41,16 +42,28 @@ const (
 
 // Check implements udf.Code.
 func (p *Process) Check(ctx context.Context) error {
-	return p.use(ctx, func(in *Interpreter) error { return p.definer(&udf.KeyedInput{})(ctx, in) })
+	input := &udf.KeyedInput{}
+	return p.use(ctx, func(in *Interpreter) error { return p.definer(p.runnerFor(input), input)(ctx, in) })
 }
 
-// idOf identifies the runner for an operator. An interpreter retains the input, so its address is not reused.
-func idOf(input *udf.KeyedInput) string { return fmt.Sprintf("%p", input) }
+// processRunner identifies a runner. Operators with equal inputs share one. Otherwise each query of a
+// server would load the code again, and leave a runner in the interpreter.
+type processRunner struct {
+	*Process // an interpreter retains it, so its address is not reused
+	input    string
+}
 
-func (p *Process) definer(input *udf.KeyedInput) func(context.Context, *Interpreter) error {
+func (p *Process) runnerFor(in *udf.KeyedInput) processRunner {
+	return processRunner{p, plan.Hash(p.shapeOf(in.Keys), p.shapeOf(in.Columns), p.shapeOf(in.Results), in.LocalTime,
+		in.TTL)}
+}
+
+func (r processRunner) id() string { return fmt.Sprintf("%p %s", r.Process, r.input) }
+
+func (p *Process) definer(r processRunner, input *udf.KeyedInput) func(context.Context, *Interpreter) error {
 	return func(ctx context.Context, in *Interpreter) error {
-		return in.Define(ctx, input, func() any {
-			return map[string]any{"id": idOf(input), "kind": "process", "name": p.Name, "body": p.Body,
+		return in.Define(ctx, r, func() any {
+			return map[string]any{"id": r.id(), "kind": "process", "name": p.Name, "body": p.Body,
 				"handler": p.Handler, "keys": p.shapeOf(input.Keys), "columns": p.shapeOf(input.Columns),
 				"result": p.shapeOf(input.Results), "local": input.LocalTime, "ttl": input.TTL.Microseconds(),
 				"max_state": udf.MaxStateBytes}
@@ -64,7 +77,8 @@ func (p *Process) shapeOf(fields []arrow.Field) *Shape {
 
 // Advance implements udf.BatchHandler.
 func (p *Process) Advance(ctx context.Context, b *udf.KeyedBatch) error {
-	response, lost, err := p.exchange(ctx, p.definer(b.KeyedInput), p.encodeRequest(b), p.Timeout, b.OneByOne)
+	r := p.runnerFor(b.KeyedInput)
+	response, lost, err := p.exchange(ctx, p.definer(r, b.KeyedInput), p.encodeRequest(r, b), p.Timeout, b.OneByOne)
 	if err != nil {
 		return err
 	}
@@ -96,12 +110,12 @@ func failNextCall(b *udf.KeyedBatch, reason error) {
 }
 
 // encodeRequest returns a request for the next keys. It may lack some rows of the last one.
-func (p *Process) encodeRequest(b *udf.KeyedBatch) (request []byte) {
+func (p *Process) encodeRequest(r processRunner, b *udf.KeyedBatch) (request []byte) {
 	limit := maxRequestRows
 	if b.OneByOne {
 		limit = 1
 	}
-	request = fmt.Appendf(nil, `{"id":%q,"single":%t,"ended":%t,"until":%d,"states":[`, idOf(b.KeyedInput), b.OneByOne,
+	request = fmt.Appendf(nil, `{"id":%q,"single":%t,"ended":%t,"until":%d,"states":[`, r.id(), b.OneByOne,
 		b.Until == base.EndOfTime, b.Until)
 	var keys, rows []int32
 	for i := b.Done; i < len(b.States) && max(len(keys), len(rows)) < limit && len(request) < maxRequestBytes; i++ {

@@ -162,13 +162,14 @@ class Runner:
 
     def call(self, request):
         until, ended, times = request["until"], request["ended"], request["times"]
-        rows = list(zip(*request["columns"]))
+        rows = list(zip(*request["columns"])) or [()] * len(times)  # a table may have no columns
         invoke, ttl, clock = self.invoke, self.ttl, time.monotonic
         deadline = 0 if request["single"] else clock() + SLICE_SECONDS
         states, output, failures, state_bytes, first = [], [], [], 0, 0
         key = Key()
         key._runner, key.input_ended = self, ended
-        for index, (key._values, (state, used, timer, count)) in enumerate(zip(zip(*request["keys"]), request["states"])):
+        keys = zip(zip(*request["keys"]), request["states"])
+        for index, (key._values, (state, used, timer, count)) in enumerate(keys):
             taken, is_called, has_fired, is_full = 0, False, False, False
             while True:
                 if timer is not None and timer < (times[first + taken] if taken < count else until):
