@@ -148,7 +148,7 @@ func (c *checker) checkAll(ctx context.Context) {
 	}
 	c.report.Go(ctx, bucket, c.checkBucket)
 	for _, n := range nodes {
-		if n.Source != nil || n.Lookup != nil || n.Sink != nil || n.Call != nil {
+		if n.Source != nil || n.Lookup != nil || n.Sink != nil || n.FunctionID() != "" {
 			c.report.Go(ctx, c.section(n), func(ctx context.Context) error { return c.connect(ctx, n) })
 		}
 	}

@@ -213,8 +213,8 @@ func (c *compiler) storedNodes(root *plan.Node, inputs map[*plan.Node]*plan.Node
 // implOf returns the connector or the function of a node of the stored plan, or nil if it needs none.
 func (c *compiler) implOf(n *plan.Node) (impl any, err error) {
 	switch {
-	case n.Call != nil:
-		impl = c.target.Function(n.Call.Function).Impl
+	case n.FunctionID() != "":
+		impl = c.target.Function(n.FunctionID()).Impl
 	case n.Source != nil, n.Lookup != nil:
 		impl, err = c.script.connector(c.Earlier, n)
 	default:

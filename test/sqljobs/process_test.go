@@ -11,7 +11,9 @@ import (
 
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/objstore/mem"
+	"github.com/sabot-stream/sabot/run"
 	"github.com/sabot-stream/sabot/sql"
+	"github.com/sabot-stream/sabot/sql/sqljob"
 )
 
 const timedRows = `set max_bad = '100%';
@@ -132,6 +134,7 @@ func TestProcessFunctionCalls(t *testing.T) {
 		{`return [[repr(key)]]`, "table t partition by (i, d)", "Key(i=2, d=Decimal('1.5'))"},
 		{`return [[key.i]]`, "table t partition by state, i order by at", "state,i,x\na,1,1\na,2,2"},
 		{`key.state['n'] = key.state.get('n', 0) + 1; yield [key.state['n']]`, "table (select 1 one from t)", "x\n1\n2"},
+		{`yield [repr(row)]`, "table (select from t)", "Row()\nRow()"},
 		{`key.state[1] = (key.state.get('1'),); yield [repr(key.state[1])]`, ordered, "([None],)"},
 		{`yield from [[i] for i in range(20000 * (row.i - 1))]`, ordered, "a,19999"},
 		{"if row: key.timer = row.at\n\telse: yield [key.input_ended]", ordered, "a,False\na,True"},
@@ -186,11 +189,107 @@ func TestEditsOfAProcessFunction(t *testing.T) {
 		{counter(1, "version = '2', ttl = '1 day'"), "7"},
 		{counter(1, "version = '2', ttl = '2 days'"), "8"},
 		{counter(10, "version = '2', ttl = '3 days', keep_state = true"), "18"},
+		{counter(10, "version = '2'"), "28"},
+		{counter(10, "version = '2', ttl = '1 day'"), "110"},
 	} {
 		write(t, fmt.Sprintf("t%d.csv", i), fmt.Sprintf("k,at,v\n1,2001-01-01,%d\n", i))
 		play(t, step.script)
 		expect(t, "v", "n", step.want)
 		expect(t, "w", "n", step.want)
+	}
+}
+
+// An INSERT cannot be built again, so a function that may not continue with the state loses it.
+func TestEditsOfAProcessFunctionInAnInsert(t *testing.T) {
+	tier.Integration(t)
+	t.Chdir(t.TempDir())
+	want := []string{"n\n"}
+	for i, step := range []struct {
+		step                  int
+		options, order, loses string
+		want                  int
+	}{
+		{1, "version = '1'", "", "", 1},
+		{10, "keep_state = true", "", "", 11},
+		{100, "version = '2'", "", "another function", 100},
+		{100, "version = '2', ttl = '1 day'", "", "now has a ttl", 100},
+		{100, "version = '2', ttl = '2 days'", "", "", 200},
+		{100, "version = '2', ttl = '2 days'", "order by at", "ORDER BY", 0}, // its row awaits the watermark
+	} {
+		write(t, fmt.Sprintf("t%d.csv", i), "k,at,v\n1,2001-01-01,1\n")
+		script, _, _ := strings.Cut(counter(step.step, step.options), "create materialized")
+		script += outTable + "insert into out select n from f(table t partition by k " + step.order + ")"
+		if step.loses != "" {
+			err := start(t, sqljob.Parse("shop.sql", script, nil), false)
+			if err == nil || !strings.Contains(err.Error(), step.loses) {
+				t.Fatalf("step %d: got the error %v, want %q", i, err, step.loses)
+			}
+		}
+		if err := start(t, sqljob.Parse("shop.sql", script, nil), step.loses != ""); err != nil {
+			t.Fatalf("step %d: %v", i, err)
+		}
+		if step.want > 0 {
+			want = append(want, fmt.Sprintln(step.want))
+		}
+	}
+	if got := answer(t, "select * from 'out/*.parquet'"); !slices.Equal(got, slices.Sorted(slices.Values(want))) {
+		t.Errorf("the sink has %q, want %q", got, want)
+	}
+}
+
+func TestInputsOfAProcessFunctionInAJob(t *testing.T) {
+	tier.Integration(t)
+	for _, c := range []struct{ columns, order, problem string }{
+		{"p as proctime()", "", ""},
+		{"v int", "order by at", ""},
+		{"w as to_timestamp(k), watermark for w as w", "order by at", "must name the WATERMARK column"},
+	} {
+		t.Chdir(t.TempDir())
+		write(t, "t.csv", "k,at,v\n1,2001-01-01,7\n")
+		err := start(t, sqljob.Parse("shop.sql", fmt.Sprintf(`
+			create table t (k int, at timestamp, %s) with (connector = 'file', url = 't.csv');
+			create function f(table) returns table (n int) language python as 'yield [row.k]';
+			create materialized view v as select * from f(table t %s)`, c.columns, c.order), nil), false)
+		if c.problem == "" && err == nil {
+			expect(t, "v", "n", "1")
+		} else if c.problem == "" || !strings.Contains(fmt.Sprint(err), c.problem) {
+			t.Errorf("%s: got the error %v, want %q", c.columns, err, c.problem)
+		}
+	}
+}
+
+// The end of the input drops the timers of the clock, so a key has none when the job resumes.
+func TestProcessFunctionAfterTheEndOfItsInput(t *testing.T) {
+	tier.Integration(t)
+	t.Chdir(t.TempDir())
+	const script = `create function f(table) returns table (has_timer text) language python as $$
+		yield [key.timer is not None]
+		key.timer = key.now.replace(year=9000, day=1)
+		$$; create materialized view v as select * from f(table 't*.csv' partition by k)`
+	for _, file := range []string{"t1.csv", "t2.csv"} {
+		write(t, file, "k\n1\n")
+		job := sqljob.Parse("shop.sql", script, nil)
+		if _, err := run.Run(t.Context(), job, run.Options{Bucket: "state"}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	expect(t, "v", "has_timer", "False False")
+}
+
+func TestQueriesShareTheCodeOfAProcessFunction(t *testing.T) {
+	tier.Integration(t)
+	db := sql.Open(sql.Options{})
+	defer db.Close()
+	session := db.Session()
+	runOnce(t, session, `create function f(table) returns table (loads int) language python as $$
+		GD["loads"] = GD.get("loads", 0) + 1
+		def f(key, row):
+			yield GD
+	$$`)
+	const query = "select * from f(table (select 1 a))"
+	first, second := runOnce(t, session, query), runOnce(t, session, query)
+	if first != "loads\n2\n" || second != first {
+		t.Errorf("got %q and %q, want one load for the check and one for both queries", first, second)
 	}
 }
 

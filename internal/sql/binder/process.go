@@ -51,7 +51,7 @@ func (b *Binder) process(call *parser.TableFunction, f *Function, outer *scope) 
 	b.volatile = append(b.volatile, f)
 	table, partition, order := b.processArguments(call)
 	in := b.tableArgument(call, table, outer)
-	if len(in.node.Free()) > 0 {
+	if correlated(in.node) {
 		b.unsupported(table, "a process function over rows that depend on an outer query")
 	}
 	k := b.newBlock(call, in.node, in.names.within(nil))
