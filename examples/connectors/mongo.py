@@ -15,10 +15,10 @@ BATCH = 1000
 
 
 def row_of(key, document):
-    # As text, the ids 1 and "1" would be the same key.
+    key = json_util.dumps(key)  # as plain text, the ids 1 and "1" would be the same key
     if document is None:
-        return {"id": str(key), "_op": "delete"}
-    return {"id": str(key), "doc": json_util.dumps(document)}
+        return {"id": key, "_op": "delete"}
+    return {"id": key, "doc": json_util.dumps(document)}
 
 
 class Collection:
