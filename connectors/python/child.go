@@ -97,16 +97,20 @@ func (h handler) childFor(d definition) *child {
 // load imports the handler's module, unless it is loaded. A mistake in the module or in the arguments
 // is an error of kind Invalid.
 func (c *child) load(ctx context.Context) (err error) {
-	if c.interpreter == nil {
-		if c.interpreter, err = python.Start(); err != nil {
-			return err
+	for attempt := 1; ; attempt++ {
+		if c.interpreter == nil {
+			if c.interpreter, err = python.Start(); err != nil {
+				return err
+			}
+		}
+		if err = c.interpreter.Define(ctx, c, func() any { return c.definition }); err == nil {
+			return nil
+		}
+		c.Close()
+		if !python.MayHaveBeenKilled(err, attempt) {
+			return c.failure(ctx, "handler "+c.class.Name, err)
 		}
 	}
-	if err := c.interpreter.Define(ctx, c, func() any { return c.definition }); err != nil {
-		c.Close()
-		return c.failure(ctx, "handler "+c.class.Name, err)
-	}
-	return nil
 }
 
 // call makes one request. An OSError is an error of kind Retry. Other exceptions have no kind, and

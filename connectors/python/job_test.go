@@ -50,7 +50,7 @@ func TestValues(t *testing.T) {
 			`"wait":"1 day 00:00:02.000003","f":0.5,"name":"00000000-0000-0000-0000-000000000001"}`,
 		`{"n":2,"at":null,"day":null,"price":null,"raw":null,"doc":"{\"a\": [1]}","tags":null,`+
 			`"wait":null,"f":null,"name":"text"}`)
-	w.Expect("dead-letters ls", 0, "three", "NaN", `column "doc"`, "outside the years")
+	w.Expect("dead-letters ls", 0, "three", "NaN", `column "doc"`, "outside the years", "surrogates")
 }
 
 func TestAYieldMayExceedAChunk(t *testing.T) {

@@ -124,6 +124,18 @@ def test_handlers_run_in_this_interpreter(db, capsys):
     assert sys.prefix in out and "hello\n" in err and '"event"' not in err
 
 
+def test_a_source_may_yield_nanoseconds(db):
+    Path("handlers.py").write_text("""import pyarrow
+class Times:
+    def read(self, split, position):
+        yield pyarrow.table({"at": pyarrow.array([1001], pyarrow.timestamp("ns"))}), 1
+""")
+    Path("j.sql").write_text("""CREATE TABLE t (at timestamp) WITH (connector = 'python', handler = 'handlers:Times');
+        CREATE MATERIALIZED VIEW v AS SELECT at::text FROM t""")
+    db.run("j.sql", until_idle=True)
+    assert db.sql("table j.v").to_pylist() == [{"at": "1970-01-01 00:00:00.000001"}]
+
+
 def test_interrupt_stops_a_job_after_a_checkpoint(db, sell, eventually):
     sell("north,100")
     script = """

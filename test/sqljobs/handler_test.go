@@ -3,6 +3,7 @@ package sqljobs_test
 import (
 	"fmt"
 	"os"
+	"os/exec"
 	"strings"
 	"testing"
 
@@ -57,4 +58,18 @@ func TestPythonHandlers(t *testing.T) {
 	if got := runFile(t, session, "<command>", script); !strings.Contains(got, "No module named") {
 		t.Errorf("a script without a file imports from the working folder: %q", got)
 	}
+}
+
+// A process that a function has started ends with its interpreter.
+func TestPythonLeavesNoProcesses(t *testing.T) {
+	tier.Integration(t)
+	db := sql.Open(sql.Options{})
+	pid := strings.Fields(runOnce(t, db.Session(), `create function f() returns int language python as $$
+		import subprocess
+		return subprocess.Popen(["sleep", "999"]).pid $$; select f()`))[1]
+	db.Close()
+	tier.Wait(t, "the process "+pid+" to end", func() bool {
+		state, _ := exec.Command("ps", "-o", "state=", "-p", pid).Output() // it fails if there is none
+		return len(state) == 0 || state[0] == 'Z'
+	})
 }

@@ -135,10 +135,13 @@ func TestProcessFunctionCalls(t *testing.T) {
 		{`return [[key.i]]`, "table t partition by state, i order by at", "state,i,x\na,1,1\na,2,2"},
 		{`key.state['n'] = key.state.get('n', 0) + 1; yield [key.state['n']]`, "table (select 1 one from t)", "x\n1\n2"},
 		{`yield [repr(row)]`, "table (select from t)", "Row()\nRow()"},
-		{`key.state[1] = (key.state.get('1'),); yield [repr(key.state[1])]`, ordered, "([None],)"},
+		{`key.state['1'] = (key.state.get('1'),); yield [repr(key.state['1'])]`, ordered, "([None],)"},
 		{`yield from [[i] for i in range(20000 * (row.i - 1))]`, ordered, "a,19999"},
 		{"if row: key.timer = row.at\n\telse: yield [key.input_ended]", ordered, "a,False\na,True"},
+		{`import multiprocessing as m; yield m.get_context("fork").Pool(1).map(abs, [-7])`, ordered, "a,7"},
 
+		{`key.state['a'] = [{row.i: 1}]; yield [1]`, ordered, "must be strings, unlike 1"},
+		{`yield [b'ab']`, ordered, "a value of type bytes is no text"},
 		{`yield [1 / 0]`, ordered, "ZeroDivisionError: division by zero\n  File \"<f>\", line 2"},
 		{`yield {'y': 1}`, ordered, "lacks the column 'x'\n  File \"<f>\", line 2"},
 		{`yield 1`, ordered, "a row must be a dict with the columns x, not 1"},
@@ -151,6 +154,7 @@ func TestProcessFunctionCalls(t *testing.T) {
 		{`import os; os._exit(3); yield [1]`, ordered, "has died (exit status 3)"},
 		{`import time; time.sleep(99); yield [1]`, ordered, "exceeded the timeout\n  File \"<f>\", line 2"},
 
+		{`yield [1]`, "table t partition by state order by at, i", "takes only one column"},
 		{`yield [1]`, "table t order by i", "takes a timestamp"},
 		{`yield [1]`, "table t partition by i + 1", "expected"},
 		{`yield [1]`, "table t partition by (i + 1)", "only columns of its table"},

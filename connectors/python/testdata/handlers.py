@@ -83,6 +83,7 @@ class Values:
             {"n": 4, "doc": '1, "n": 5'},
             {"n": 5, "f": float("nan")},
             {"n": 6, "at": "infinity"},
+            {"n": 7, "name": "\udc80"},
         ], 1
 
 

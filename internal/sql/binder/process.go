@@ -38,6 +38,9 @@ func (b *Binder) processArguments(call *parser.TableFunction) (table parser.Expr
 			partition = []parser.Expr{a.Expr}
 		}
 	}
+	if last := len(call.Args) - 1; order != nil && last > 0 && call.Args[last].Pos().Start > order.Pos().Start {
+		b.fail(call.Args[last], sqlstate.SyntaxError, "ORDER BY of a process function takes only one column")
+	}
 	if !isValid || (partition == nil && len(call.Args) > 1) {
 		b.fail(call, sqlstate.UndefinedFunction, "%s takes only a table, as in %[1]s(TABLE events PARTITION BY id "+
 			"ORDER BY at)", call.Name)

@@ -65,6 +65,7 @@ func Start() (*Interpreter, error) {
 	process.Stdout, process.Stderr = os.Stderr, os.Stderr // the standard output may carry results
 	process.ExtraFiles = []*os.File{readers[0], writers[1], writers[2]}
 	process.Env = environment()
+	process.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // so that its own children end with it
 	defer closeAll(process.ExtraFiles...)
 	in := &Interpreter{process: process, requests: writers[0], responses: readers[1], tracebacks: readers[2]}
 	if err != nil {
@@ -205,10 +206,13 @@ func (in *Interpreter) traceback() (frames string) {
 	return frames
 }
 
-// Stop kills the interpreter. It may be called again.
+// Stop kills the interpreter, and the processes that it has started. It may be called again.
 func (in *Interpreter) Stop() {
+	if in.process.ProcessState != nil { // its id may belong to another process by now
+		return
+	}
 	in.exclude()
-	_ = in.process.Process.Kill() // it may have exited
-	_ = in.process.Wait()         // ProcessState has the outcome
+	_ = syscall.Kill(-in.process.Process.Pid, syscall.SIGKILL) // they may have exited
+	_ = in.process.Wait()                                      // ProcessState has the outcome
 	closeAll(in.requests, in.responses, in.tracebacks)
 }

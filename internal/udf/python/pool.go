@@ -53,6 +53,11 @@ func (p *Pool) stopIdle() {
 // may have killed them.
 const singleAttempts = 3
 
+// MayHaveBeenKilled reports whether an attempt, counted from 1, should be repeated in a new interpreter.
+func MayHaveBeenKilled(err error, attempt int) bool {
+	return errors.Is(err, ErrLost) && !errors.Is(err, errTimeout) && attempt < singleAttempts
+}
+
 // exchange sends a request to an interpreter that define has prepared. The timeout applies to one call of the
 // user's code. If the interpreter is lost, the caller should repeat the calls one by one, with isSingle.
 func (p *Pool) exchange(ctx context.Context, define func(context.Context, *Interpreter) error, request []byte,
@@ -69,13 +74,13 @@ func (p *Pool) exchange(ctx context.Context, define func(context.Context, *Inter
 			}
 			return err
 		})
-		if errors.Is(err, ErrLost) && !errors.Is(err, errTimeout) && attempt < singleAttempts { // while it was loading
+		if MayHaveBeenKilled(err, attempt) { // while it was loading
 			continue
 		} else if lost == nil {
 			return response, nil, err
 		}
 		p.stopIdle() // they may have been killed too
-		isLast := !isSingle || attempt >= singleAttempts || errors.Is(lost, errTimeout)
+		isLast := !isSingle || !MayHaveBeenKilled(lost, attempt)
 		switch isMemory := errors.Is(lost, ErrMemory); {
 		case isMemory && isSingle && isLast: // the next rows would probably need as much
 			return nil, nil, base.WithKind(base.Invalid, lost)

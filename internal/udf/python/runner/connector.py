@@ -30,8 +30,18 @@ def require_done(method, result):
         raise ContractError(f"{method} has returned {kind_of(result)}, but must be neither async nor a generator")
 
 
+def in_microseconds(table):
+    """Truncates the nanoseconds of timestamps, which pandas writes and a datetime cannot hold."""
+    import pyarrow
+
+    columns = [c.cast(pyarrow.timestamp("us", c.type.tz), safe=False) if pyarrow.types.is_timestamp(c.type) else c
+               for c in table.columns]
+    return type(table).from_arrays(columns, names=table.schema.names)
+
+
 def as_dicts(rows):
     if hasattr(rows, "to_pylist"):  # a table or a batch of pyarrow
+        rows = in_microseconds(rows)
         try:
             rows = rows.to_pylist(maps_as_pydicts="strict")
         except TypeError:  # before version 20
@@ -128,7 +138,10 @@ class Runner:
                     deletes[i] = True
                 row = {name: value for name, value in row.items() if name != OP}
             try:
-                texts.append(dump_row(row, self.kinds, self.has_documents))
+                text = dump_row(row, self.kinds, self.has_documents)
+                if "\\ud" in text:  # a lone surrogate would arrive as U+FFFD
+                    json.dumps(json.loads(text), ensure_ascii=False).encode()
+                texts.append(text)
             except (ValueError, RecursionError) as e:
                 texts.append(repr(row))
                 problems[i] = str(e)

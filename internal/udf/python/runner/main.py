@@ -19,12 +19,23 @@ def exit_with_parent():
     poll = select.poll()
     poll.register(REQUESTS, select.POLLHUP)
     poll.poll()
-    os._exit(0)
+    os.killpg(0, signal.SIGKILL)  # with the processes that the user's code has started
+
+
+def detach():
+    """Makes a forked process an ordinary one, which multiprocessing can terminate."""
+    signal.signal(signal.SIGTERM, signal.SIG_DFL)
+    nothing = os.open(os.devnull, os.O_RDWR)
+    for descriptor in REQUESTS, RESPONSES, TRACEBACKS:  # the job must notice if this interpreter dies
+        os.dup2(nothing, descriptor, inheritable=False)
+    os.close(nothing)
 
 
 def serve(requests):
-    signal.signal(signal.SIGINT, signal.SIG_IGN)  # the job finishes its rows before it stops
-    signal.signal(signal.SIGTERM, signal.SIG_IGN)
+    # The job finishes its rows before it stops. Unlike SIG_IGN, a handler is not inherited by other programs.
+    for number in signal.SIGINT, signal.SIGTERM:
+        signal.signal(number, lambda *_: None)
+    os.register_at_fork(after_in_child=detach)
     for descriptor in REQUESTS, RESPONSES, TRACEBACKS:
         os.set_inheritable(descriptor, False)
     faulthandler.enable(TRACEBACKS, all_threads=False)

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from datetime import date, time, timedelta
 from decimal import Decimal
 
-BYTES = (bytes, bytearray, memoryview)
+from .values import BYTES
 
 
 def plain(v):

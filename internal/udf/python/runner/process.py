@@ -4,6 +4,7 @@ import collections
 import functools
 import inspect
 import json
+import re
 import time
 from datetime import datetime, timedelta
 
@@ -87,6 +88,22 @@ def not_json(value):
     raise TypeError(f"key.state can hold only JSON values, not {type(value).__name__}{hint}")
 
 
+# JSON writes a number, a boolean or None as a string if it is the key of a dictionary.
+MAYBE_CONVERTED_KEY = re.compile(r'[{,]"(?:-?[0-9][^"]*|true|false|null)":').search
+
+
+def check_keys(value):
+    """Fails for a key that is not a string, because the next call would not find it."""
+    if isinstance(value, dict):
+        for name in value:
+            if not isinstance(name, str):
+                raise TypeError(f"the keys in key.state must be strings, unlike {name!r}: convert them with str()")
+        value = value.values()
+    for child in value:
+        if isinstance(child, (dict, list, tuple)):
+            check_keys(child)
+
+
 def state_encoder():
     """Returns json.dumps for a state. The public function builds an encoder for each call, which triples its cost."""
     if json.encoder.c_make_encoder is None:
@@ -109,7 +126,7 @@ class Runner:
             self.code = compile_body(definition["name"], ["key", "row"], definition["body"])
         self.key_of, self.row_of = rows_of(definition["keys"]), rows_of(definition["columns"])
         self.names = definition["result"].get("names", [])
-        self.encoders = [nullable(encoder(c)) for c in definition["result"].get("children", [])]
+        self.encoders = [nullable(encoder(c, is_strict=True)) for c in definition["result"].get("children", [])]
         self.epoch = NAIVE_EPOCH if definition["local"] else EPOCH
         self.ttl, self.max_state = definition["ttl"], definition["max_state"]
         self.load, self.dump = json.JSONDecoder().raw_decode, state_encoder()
@@ -156,6 +173,8 @@ class Runner:
         if not isinstance(key.state, dict):
             raise TypeError(f"key.state must remain a dict, not {type(key.state).__name__}")
         state = self.dump(key.state) if key.state else ""
+        if MAYBE_CONVERTED_KEY(state):
+            check_keys(key.state)
         if len(state) > self.max_state:
             raise ValueError(f"key.state has {len(state)} bytes as JSON, and the limit is {self.max_state}")
         return state

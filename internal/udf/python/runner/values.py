@@ -63,10 +63,24 @@ def to_text(v):
     return text
 
 
-def encoder(shape):
+def refusing(wrong_types, kind, convert):
+    def checked(v):
+        if isinstance(v, wrong_types):
+            raise TypeError(f"a value of type {type(v).__name__} is no {kind}: {v!r:.60}")
+        return convert(v)
+
+    return checked
+
+
+BYTES = (bytes, bytearray, memoryview)
+# The types that PL/Python converts, although the result is hardly ever what was meant.
+WRONG_TYPES = {"bool": (str, *BYTES, list, tuple, dict), "list": (str, *BYTES, dict), "text": BYTES}
+
+
+def encoder(shape, is_strict=False):
     """Returns the conversion from a result to text, or to nested lists of texts."""
-    kind, children = shape["kind"], [nullable(encoder(c)) for c in shape.get("children", [])]
-    return {
+    kind, children = shape["kind"], [nullable(encoder(c, is_strict)) for c in shape.get("children", [])]
+    convert = {
         "list": lambda v: [children[0](e) for e in v],
         "struct": lambda v: [c(e) for c, e in zip(children, fields_of(v, shape["names"]))],
         "map": lambda v: [c(e) for pair in v.items() for c, e in zip(children, pair)],
@@ -75,3 +89,4 @@ def encoder(shape):
         "json": lambda v: to_text(v) if isinstance(v, str) else to_json(v),
         "document": to_json,
     }.get(kind, to_text)
+    return refusing(WRONG_TYPES[kind], kind, convert) if is_strict and kind in WRONG_TYPES else convert
