@@ -169,3 +169,12 @@ func TestAnAsynchronousWriteIsAnError(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+func TestAnAsynchronousAcknowledgmentIsRefused(t *testing.T) {
+	t.Parallel()
+	source := sourceOf(t, declare(t, "(n bigint)", "handler = 'handlers:AsynchronousQueue', args.folder = '.'"))
+	_, _, err := source.Describe(t.Context(), connectors.DescribeRequest{})
+	if !strings.Contains(fmt.Sprint(err), "committed must not be async") {
+		t.Errorf("got the error %v", err)
+	}
+}

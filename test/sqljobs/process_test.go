@@ -316,6 +316,18 @@ func TestProcessFunctionFollowsTheClock(t *testing.T) {
 	})
 }
 
+func TestProcessFunctionOverWindows(t *testing.T) {
+	tier.Integration(t)
+	t.Chdir(t.TempDir())
+	write(t, "t.csv", "k,at,v\n1,2001-01-01 10:00:01,1\n1,2001-01-01 10:00:02,2\n2,2001-01-01 11:00:00,1\n")
+	for column, want := range map[string]string{"window_start": "10:00:10", "window_end": "10:01:10"} {
+		play(t, timedRows+reminders+fmt.Sprintf(`create materialized view %[1]s as select min(at)::text as at, max(total) total
+			from f(table (select k, %[1]s as at, sum(v) v from tumble(t, interval '1 minute') group by 1, 2)
+				partition by k order by at)`, column))
+		expect(t, column, "at total", "2001-01-01 "+want+",3")
+	}
+}
+
 // The times of a timestamp without a zone are local times, in the rows and in the timers.
 func TestProcessFunctionInATimeZone(t *testing.T) {
 	tier.Integration(t)

@@ -158,3 +158,8 @@ class NeverAcknowledges:
 class Asynchronous:
     async def write(self, output_id, rows):
         pass
+
+
+class AsynchronousQueue(Queue):
+    async def committed(self, split, position):
+        pass

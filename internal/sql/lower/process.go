@@ -24,6 +24,9 @@ func (l *lowering) process(in Stream, n *algebra.Node) Stream {
 		switch {
 		case in.rowType().EventTime.Equals(p.Time.Column), slices.Contains(in.rowType().Time, p.Time.Column):
 			in.usesTime = true
+		case hasTimeIn(in, p.Time.Column): // such as window_end
+			in = l.withEventTime(in, p.Time.Column)
+			in.usesTime = true
 		case l.Builder.Bounded, isFixed(n) && !l.readsTime(n):
 			// The committed watermark of another column would make rows late, or expire them, after a restart.
 			call.SortsBy = p.Time.Name

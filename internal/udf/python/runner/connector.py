@@ -76,6 +76,9 @@ class Runner:
             raise TypeError(f"{name} does not fit the table's args: {e}") from None
         except ValueError:  # it has no signature
             pass
+        # A short run may end before a failing acknowledgment has been reported.
+        if inspect.iscoroutinefunction(getattr(self.handler, "committed", None)):
+            raise TypeError(f"{name}.committed must not be async")
         self.has_key = definition["has_key"]
         self.pyarrow = __import__("pyarrow.ipc") if definition["takes_arrow"] else None
         columns = definition.get("columns", {})
