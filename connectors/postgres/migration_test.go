@@ -105,9 +105,9 @@ var migrations = map[string]struct {
 		"update users set n = 0; alter table p detach partition users; alter table p rename to q", copied},
 	"partitioned default": {partitionedUsers, "alter table users add a int default 1", copied},
 	"attached": {partitionedUsers, "create table x (like users including all); insert into x values (200, 1); " +
-		"alter table users attach partition x default", copied},
+		"alter table users attach partition x default", followed},
 	"attached and truncated": {partitionedUsers, "create table x (like users including all); " +
-		"alter table users attach partition x default\ninsert into users values (200, 1)\ntruncate x", copied},
+		"alter table users attach partition x default\ninsert into users values (200, 1)\ntruncate x", followed},
 	"created and truncated": {partitionedUsers,
 		"create table x partition of users default; insert into users values (200, 1); truncate x", copied},
 	"created and truncated in a savepoint": {partitionedUsers, "begin; update users set n = 0; savepoint s; " +
