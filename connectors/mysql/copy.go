@@ -17,10 +17,11 @@ const (
 	copyChunkDeliveries = 4
 	// firstChunkRows limits a chunk while the size of the table's rows is unknown.
 	firstChunkRows = 1024
-	// A range is divided by counting rows only once the table has proved to have many chunks, because the
-	// server then reads these rows twice. One count covers at most maxSkippedRows.
-	chunksBeforeSkipping = 8
-	maxSkippedRows       = 500_000
+	// A range is divided by counting rows only once the table has proved to have several chunks, because the
+	// server then reads these rows twice. The part before the count is not divided again, so it has few
+	// chunks. Otherwise one connection might be left with most of the table.
+	chunksBeforeSkipping = 3
+	skippedChunks        = 5
 )
 
 // advanceReads applies the rows that reads have returned, and starts further reads. It must be called between
@@ -139,7 +140,8 @@ func (f *feed) startChunks(ctx context.Context, t *table) {
 			missing--
 		}
 		if t.chunks >= chunksBeforeSkipping {
-			q.skips = min(int64(t.chunks*limit), maxSkippedRows)
+			// If the last chunk were full, it would take another query to find the end.
+			q.skips = int64(max(skippedChunks, f.links.limit)*limit - limit/8)
 		}
 		f.startRead(ctx, w, keys, q.run)
 	}
