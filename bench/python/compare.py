@@ -73,7 +73,7 @@ def main():
         recovery, output = work / "recovery", work / "bytewax.csv"
         recovery.mkdir()
         subprocess.run([sys.executable, "-m", "bytewax.recovery", recovery, "1"], check=True)
-        for title, options in ("Bytewax", ["-r", recovery, "-s", "1", "-b", "0"]), ("Bytewax, without recovery", []):
+        for title, options in ("Bytewax, without recovery", []), ("Bytewax", ["-r", recovery, "-s", "10", "-b", "0"]):
             output.write_text("")
             cost = measure([sys.executable, "-m", "bytewax.run", "counter_bytewax", *options],
                            INPUT=str(source), OUTPUT=str(output))
