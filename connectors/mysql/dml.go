@@ -10,7 +10,7 @@ import (
 )
 
 // The log may have a statement in place of its rows. That concerns only the statement's target, unless a trigger or
-// a view runs other code. The catalog tells, but it may be ahead of the log. So the position lists the tables that
+// a view runs other code. The catalog shows that, but may be ahead of the log. So the position lists the tables that
 // the reader has trusted, until the log has caught up with the lookup and shown no DDL on them.
 
 // tableUse is a table that a statement reads or writes.

@@ -1,4 +1,4 @@
-// Package plancheck compares a table in a database's catalog with what a job was planned to read.
+// Package plancheck compares a table in a database's catalog with the columns and the key in a job's plan.
 package plancheck
 
 import (
@@ -14,7 +14,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/base"
 )
 
-// Outcome says what a difference from the plan leads to.
+// Outcome is the consequence of a difference from the plan.
 type Outcome int
 
 const (
@@ -72,7 +72,7 @@ func Compare(planned connectors.CapturedTable, now Table, outcome Outcome) error
 	return nil
 }
 
-// otherColumns describes how the columns differ from the planned ones, in any order, or returns "".
+// otherColumns describes how the columns differ from the planned columns, in any order, or returns "".
 func otherColumns(planned *arrow.Schema, now []arrow.Field) string {
 	if planned.NumFields() != len(now) {
 		return "has gained or lost a column"

@@ -169,7 +169,7 @@ func (x *batched) call(b *batch.Batch, rows []int32, out operator.Collector) err
 	return x.run(b, out)
 }
 
-// fire fires the timers before a time, and those that they set before it.
+// fire fires the timers before a time, including any that their calls set.
 func (x *batched) fire(until base.Time, out operator.Collector) error {
 	for {
 		x.slots = x.slots[:0]

@@ -54,7 +54,7 @@ type Interpreter struct {
 	excess                          atomic.Int64 // the bytes that it held when the memory limit ended it
 }
 
-// Start starts an interpreter, which the caller must stop. Its memory counts toward that of this process.
+// Start starts an interpreter, which the caller must stop. Its memory counts toward the memory limit.
 func Start() (*Interpreter, error) {
 	var readers, writers [3]*os.File
 	var err error

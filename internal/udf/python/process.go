@@ -34,7 +34,7 @@ type Process struct {
 	Timeout    time.Duration // for one call
 }
 
-// A request ends at these limits. The runner has similar ones for its response.
+// A request ends at these limits. The runner has similar limits for its response.
 const (
 	maxRequestBytes = 4 << 20
 	maxRequestRows  = 4096
