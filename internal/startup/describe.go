@@ -136,7 +136,7 @@ func (d *inputDescriber) isDormant(n *plan.Node) bool {
 func (d *inputDescriber) isDispensable(n *plan.Node) bool {
 	for _, own := range d.plan.Nodes {
 		isNewTwin := d.plan.Inputs[own.Name] != nil && d.was.Inputs[own.Name] == nil
-		if own.IsTwinOf(n) && !isNewTwin {
+		if own == n || (own.IsTwinOf(n) && !isNewTwin) {
 			return false
 		}
 	}

@@ -239,3 +239,21 @@ func TestAComputedWatermarkOrdersWindowFunctions(t *testing.T) {
 	}
 	expect(t, "steps", "step", "3 4 null")
 }
+
+// Planning asks a source only for its columns, so the start is the first to sample its records.
+func TestAStartReportsTheErrorOfANewSource(t *testing.T) {
+	t.Chdir(t.TempDir())
+	const first = `create table t with (connector = 'file', url = '*.csv', watch = '1s');
+		create materialized view a as select count(*) n from t;`
+	const added = `create table e (id text primary key) with (connector = 'file', url = '*.jsonl', debezium = true);
+		create materialized view b as table e;`
+	write(t, "1.csv", "k\na\n")
+	write(t, "1.jsonl", `{"op":"c","after":"{}","source":{"connector":"mongodb"}}`)
+	for _, situation := range []string{"a new job", "an edit"} {
+		err := start(t, sqljob.Parse("shop.sql", first+added, nil), false)
+		if !strings.Contains(fmt.Sprint(err), "ExtractNewDocumentState") {
+			t.Errorf("%s fails with %v, want the error of the source", situation, err)
+		}
+		play(t, first)
+	}
+}
