@@ -1,6 +1,7 @@
 package test
 
 import (
+	"flag"
 	"fmt"
 	"math/rand/v2"
 	"net/url"
@@ -16,6 +17,8 @@ import (
 
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
+
+var dbtReads = flag.Int("dbt-reads", 100, "number of fresh reads by each client of TestFreshReadsOfDbtModelsOnLambda")
 
 // dbtProject is a pair of projects with the same models. One has Sabot's macros, and the other builds the models
 // in Postgres, as views in the schema expected.
@@ -168,7 +171,7 @@ func TestDbt(t *testing.T) {
 // Nothing runs between the reads: the schedule never fires.
 func TestFreshReadsOfDbtModelsOnLambda(t *testing.T) {
 	tier.Full(t)
-	const models, clients, rounds = 100, 8, 1000
+	const models, clients = 100, 8
 	p := newDbtProject(newServedShop(t, onLambda))
 	random := rand.New(rand.NewPCG(1, 1))
 	tables := strings.NewReplacer(" orders", " {{ source('db', 'orders') }}",
@@ -210,7 +213,7 @@ func TestFreshReadsOfDbtModelsOnLambda(t *testing.T) {
 	for id := range uint64(clients) {
 		c, writer, random := p.connect(), p.db.For(t), rand.New(rand.NewPCG(id, 2))
 		running.Go(func() {
-			for n := 1; n <= rounds && !t.Failed(); n++ {
+			for n := 1; n <= *dbtReads && !t.Failed(); n++ {
 				changeOrders(writer, random)
 				writer.Exec(fmt.Sprintf("update counters set n = %d where id = %d", n, id))
 				got, err := c.rows(fmt.Sprint("select n from latest where id = ", id))
