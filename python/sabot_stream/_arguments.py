@@ -74,7 +74,9 @@ def encode(value: Any) -> tuple[str, str]:
         return "timestamp" if value.utcoffset() is None else "timestamptz", value.isoformat()
     if isinstance(value, datetime.date):
         return "date", value.isoformat()
-    if isinstance(value, datetime.time) and value.tzinfo is None:
+    if isinstance(value, datetime.time):
+        if value.tzinfo is not None:
+            raise TypeError("a time with a time zone cannot be a parameter: remove its tzinfo, or pass a datetime")
         return "time", value.isoformat()
     if isinstance(value, datetime.timedelta):
         return "interval", f"{value.days} days {value.seconds} seconds {value.microseconds} microseconds"

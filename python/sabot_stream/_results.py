@@ -37,7 +37,23 @@ def read_table(pipe: io.RawIOBase) -> pyarrow.Table | None:
         if source.is_exhausted:
             return None
         raise
-    return None if source.is_exhausted else table
+    if source.is_exhausted:
+        return None
+    refuse_end_of_day(table)
+    return table
+
+
+def refuse_end_of_day(table: pyarrow.Table) -> None:
+    """Fails for the time 24:00, which Arrow lacks. pyarrow would convert it to 00:00."""
+    import pyarrow
+
+    for field, column in zip(table.schema, table.columns):
+        if "time64[" not in str(field.type):  # also within a list or a struct
+            continue
+        try:
+            column.validate(full=True)
+        except pyarrow.ArrowInvalid:
+            raise Error(f'column "{field.name}" has the time 24:00, which Arrow lacks: cast it to text', "22003") from None
 
 
 class Source(io.RawIOBase):

@@ -32,7 +32,7 @@ def test_values_take_part_in_expressions(db):
     assert row == [{"a": True, "b": True, "c": "xx", "d": False, "e": "v", "f": -1.5, "g": None}]
 
 
-@pytest.mark.parametrize("value", [object(), [1, "a"], [[1]]])
+@pytest.mark.parametrize("value", [object(), [1, "a"], [[1]], time(1, tzinfo=timezone.utc)])
 def test_unsupported_values(db, value):
     with pytest.raises(TypeError):
         db.sql("select $1", value)
@@ -64,12 +64,13 @@ def test_params(db):
     ("select\n nothing", [], {}, "42703", ":2:2: "),
     ("select 1 / (100000 - i) from generate_series(1, 100000) as i", [], {}, "22012", "division by zero"),
     ("select 1e50", [], {}, "22003", "cast it to text"),
+    ("select array[time '24:00'] as t", [], {}, "22003", '"t" has the time 24:00'),
     ("select $1", [1, 2], {}, "42P02", "values is 2"),
     ("select $1", ["x" * 3_000_000], {}, "54000", "too large"),
     ("select pg_sleep(60)", [], {"timeout": timedelta(milliseconds=1)}, "57014", "timeout"),
     ("copy (select 1) to stdout", [], {}, "0A000", "prints text"),
     ("select 1", [], {"colour": 1}, "58000", "unknown flag --colour"),
-], ids=["column", "after rows", "decimal", "values", "size", "timeout", "copy", "flag"])
+], ids=["column", "after rows", "decimal", "end of day", "values", "size", "timeout", "copy", "flag"])
 def test_errors(db, statement, values, options, sqlstate, text):
     with pytest.raises(sabot.Error, match=text) as raised:
         db.sql(statement, *values, **options)

@@ -163,6 +163,7 @@ func TestProcessFunctionCalls(t *testing.T) {
 		{`yield [1]`, "table (select 1 a, 2 a)", "two columns named"},
 		{`yield [1]`, "table (select 'a'::citext a) partition by a", "not supported"},
 		{`yield [1]`, "table (select null::timestamp a) order by a", "no finite time"},
+		{`yield [1]`, "table (select date 'infinity' due)", "due is infinite or outside the years 1 to 9999"},
 	} {
 		script := fmt.Sprintf("create or replace function f(table) returns table (x text) language python with "+
 			"(timeout = '1s') as $$\n\t%s\n$$; select * from f(%s) order by x", c.body, c.from)

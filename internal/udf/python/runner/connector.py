@@ -8,7 +8,7 @@ from collections.abc import Mapping
 
 from .messages import dump_row
 from .usercode import describe, load_handler
-from .values import decoder, nullable
+from .values import row_decoder
 
 MAX_POSITION = 64 << 10  # bytes
 OP = "_op"
@@ -171,9 +171,8 @@ class Runner:
         return table
 
     def dicts(self, request):
-        names, decoders = request["shape"]["names"], map(decoder, request["shape"]["children"])
-        columns = [c if d is None else map(nullable(d), c) for c, d in zip(request["rows"], decoders)]
-        rows = [dict(zip(names, values)) for values in zip(*columns)]
+        names, decode = request["shape"]["names"], row_decoder(request["shape"])
+        rows = [dict(zip(names, values if decode is None else decode(values))) for values in zip(*request["rows"])]
         if self.has_key and OP not in names:
             for row in rows:
                 row[OP] = "insert"

@@ -59,5 +59,8 @@ def serve(requests):
             response = runners[request["id"]].call(request)
         if not isinstance(response, str):  # otherwise it is JSON already
             response = json.dumps(response, separators=(",", ":"))
-        responses.write(response.encode() + b"\n")
-        responses.flush()
+        try:
+            responses.write(response.encode() + b"\n")
+            responses.flush()
+        except BrokenPipeError:  # the job was killed, and a traceback would only mislead
+            exit_with_parent()

@@ -10,7 +10,7 @@ from datetime import datetime, timedelta
 
 from .function import compile_body
 from .usercode import SLICE_SECONDS, describe, load_handler
-from .values import EPOCH, NAIVE_EPOCH, decoder, encoder, nullable
+from .values import EPOCH, NAIVE_EPOCH, encoder, nullable, row_decoder
 
 MICROSECOND = timedelta(microseconds=1)
 MAX_RESPONSE_ROWS = 8192
@@ -34,18 +34,8 @@ def row_class(title, names):
 def rows_of(shape):
     """Returns a function from the JSON values of a row to its Python object."""
     make = functools.partial(tuple.__new__, row_class("Row", shape.get("names", [])))
-    conversions = [(i, d) for i, d in enumerate(map(decoder, shape.get("children", []))) if d is not None]
-    if not conversions:
-        return make
-
-    def convert(values):
-        values = list(values)
-        for i, decode in conversions:
-            if values[i] is not None:
-                values[i] = decode(values[i])
-        return make(values)
-
-    return convert
+    decode = row_decoder(shape)
+    return make if decode is None else lambda values: make(decode(values))
 
 
 class Key:

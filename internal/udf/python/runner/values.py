@@ -36,6 +36,26 @@ def decoder(shape):
     }.get(kind)
 
 
+def row_decoder(shape):
+    """Returns the conversion of the JSON values of a row, or None if they need none."""
+    decoders = [(i, d) for i, d in enumerate(map(decoder, shape.get("children", []))) if d is not None]
+    if not decoders:
+        return None
+
+    def convert(values):
+        values = list(values)
+        for i, decode in decoders:
+            if values[i] is not None:
+                try:
+                    values[i] = decode(values[i])
+                except OverflowError:
+                    raise ValueError(f"{shape['names'][i]} is infinite or outside the years 1 to 9999, so Python "
+                                     "cannot represent it: pass it as text") from None
+        return values
+
+    return convert
+
+
 def to_json(v):
     """Like json.dumps, but keeps the digits of a Decimal."""
     if isinstance(v, Decimal):
