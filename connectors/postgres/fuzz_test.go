@@ -38,7 +38,7 @@ func FuzzMessages(f *testing.F) {
 }
 
 func FuzzPosition(f *testing.F) {
-	f.Add(`{"lsn":"1/A0","step":3,"v":2,"after":["1"],"until":"0/1"}`)
+	f.Add(`[{"lsn":"1/A0","until":"0/1"},{"step":3,"after":["1"]}]`)
 	f.Fuzz(func(t *testing.T, at string) {
 		p, err := decodePosition(connectors.Position(at))
 		if err != nil {

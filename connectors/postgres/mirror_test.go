@@ -311,19 +311,6 @@ func TestQueriedTable(t *testing.T) {
 	}
 }
 
-// A position of an earlier version, which is one object, still resumes.
-func TestEarlierPosition(t *testing.T) {
-	db, s := customers(t)
-	f := follow(t, s)
-	f.rows(5)
-	f.close()
-	shared, own, _ := cutPosition(f.at)
-	own = strings.ReplaceAll(strings.TrimSuffix(own, "]"), `"base":20,`, `"base":20,"typename":"bigint","kind":"b",`)
-	f.at = connectors.Position(shared[1:] + "," + own)
-	db.Exec("insert into customers values (6, 'c6')")
-	f.want("6|c6|insert")
-}
-
 // A position that has no record of nested types adopts them without a copy.
 func TestPositionWithoutNestedTypes(t *testing.T) {
 	t.Parallel()

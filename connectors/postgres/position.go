@@ -58,8 +58,7 @@ type position struct {
 }
 
 // A position is encoded as a JSON array of two objects: the fields that all tables share, and the
-// table's own. A reader of many tables thus encodes only the parts that have changed. Earlier
-// versions wrote one object with all fields.
+// table's own. A reader of many tables thus encodes only the parts that have changed.
 //
 // Every delivery advances the positions of all tables. Otherwise an idle table would look like one
 // that has missed changes.
@@ -68,11 +67,7 @@ func decodePosition(at connectors.Position) (p position, err error) {
 	if at == "" {
 		return position{Copying: true}, nil
 	}
-	var into any = &p
-	if at[0] == '[' {
-		into = &[2]*position{&p, &p}
-	}
-	if err := json.Unmarshal([]byte(at), into); err != nil {
+	if err := json.Unmarshal([]byte(at), &[2]*position{&p, &p}); err != nil {
 		return p, sabot.WithKind(sabot.Corrupt, fmt.Errorf("decode position %q: %w", at, err))
 	}
 	return p, nil
@@ -106,19 +101,13 @@ func joinPosition(shared, own string) connectors.Position {
 // cutPosition splits a position inside the braces between its parts. The shared part has neither
 // arrays of objects nor arbitrary strings.
 func cutPosition(at connectors.Position) (shared, own string, ok bool) {
-	if !strings.HasPrefix(string(at), "[") {
-		return "", "", false
-	}
 	return strings.Cut(string(at), "},{")
 }
 
 // isCopying implements connectors.Capture.Copying. It avoids decoding the table's definition.
 func isCopying(at connectors.Position) bool {
-	if _, own, ok := cutPosition(at); ok {
-		return strings.HasPrefix(own, `"copying":true`)
-	}
-	p, err := decodePosition(at)
-	return err != nil || p.Copying
+	_, own, ok := cutPosition(at)
+	return !ok || strings.HasPrefix(own, `"copying":true`) // a new table has no position
 }
 
 // positionEncoder encodes the successive positions of a table.
