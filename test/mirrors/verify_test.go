@@ -24,7 +24,7 @@ import (
 	"github.com/sabot-stream/sabot/run"
 )
 
-var verifyRows = flag.Int("verify-rows", 200_000, "number of rows among which TestVerifyTransfer hides a change")
+var verifyRows = flag.Int("verify-rows", 1_000_000, "number of rows among which TestVerifyTransfer hides a change")
 
 // onEachServer runs a test for each kind of source. MariaDB belongs to the full tier.
 func onEachServer(t *testing.T, test func(*testing.T, *verifyRig)) {
@@ -344,7 +344,7 @@ func (w countingWriter) Write(p []byte) (int, error) {
 }
 
 // Finding and repairing one row takes less than 1 % of the traffic with the source that the copy
-// has taken.
+// has taken. Part of that traffic is fixed, so the share is larger for a small table.
 func TestVerifyTransfer(t *testing.T) {
 	tier.Full(t)
 	for _, server := range []string{"postgres", "mysql"} {
@@ -369,7 +369,7 @@ func TestVerifyTransfer(t *testing.T) {
 			measure("finding one changed row", verification.ExitDifferent, verification.Flags{})
 			got, share := measure("finding and repairing it", verification.ExitEqual, verification.Flags{Repair: true})
 			if got.Differing != 1 || got.Repair != verification.Done || share >= 1 {
-				t.Errorf("%d rows differ, and their repair is %q", got.Differing, got.Repair)
+				t.Errorf("%d rows differ, and their repair is %q after %.2f %% of the traffic", got.Differing, got.Repair, share)
 			}
 			r.keepWriting("a", *verifyRows)
 			measure("under writes, with their log", verification.ExitEqual, verification.Flags{})
