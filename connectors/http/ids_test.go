@@ -69,3 +69,12 @@ func TestTooManyIDsCauseBackpressure(t *testing.T) {
 		t.Errorf("%d ids are left by default, and %d with a lower retention", len(b.ids.index), len(lower.index))
 	}
 }
+
+// Buckets hold such positions, so all later versions must read them. Never change the text.
+func TestRecordedPosition(t *testing.T) {
+	l := newIDLog(time.Hour, time.UnixMicro(1740830400000000))
+	n, err := l.restore("7:1740830400000000:[1,0,0,0,0,0,0,0,0,0,0,0,0,0,0,0]:3uSAnzS+6G0")
+	if n != 7 || err != nil || !l.index[digestOf("order-1")] {
+		t.Errorf("the position has request %d and the ids %q, with the error %v", n, l.digests, err)
+	}
+}
