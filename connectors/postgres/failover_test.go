@@ -246,7 +246,7 @@ func TestRestoredBeforeSnapshot(t *testing.T) {
 	tier.Full(t)
 	for _, insertsOnly := range []bool{false, true} {
 		s := newRemoteShop(t, servertest.StartPostgres(t), accounts+"create publication sabot_accounts for table accounts")
-		s.source.InsertsOnly = insertsOnly
+		s.source.InsertsOnly, s.source.Create = insertsOnly, false
 		s.origin.Exec("select pg_create_logical_replication_slot('feed', 'pgoutput')")
 		backup := s.server.Backup(t)
 		s.origin.Exec("insert into accounts values (4)")
@@ -267,7 +267,7 @@ func TestRestartAfterSnapshot(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
 	s := newRemoteShop(t, servertest.StartPostgres(t), accounts+"create publication sabot_accounts for table accounts")
-	s.source.InsertsOnly = true
+	s.source.InsertsOnly, s.source.Create = true, false
 	s.origin.Exec("select pg_create_logical_replication_slot('feed', 'pgoutput')", "insert into accounts values (4)")
 	s.expect("table accounts")
 	tier.Wait(t, "the slot to be released", func() bool {
