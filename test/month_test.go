@@ -22,7 +22,8 @@ type release struct {
 }
 
 func (r release) yaml() string {
-	aggregates, archive := "orders: count(), total: sum(amount)", ""
+	// No edit converts state, so without the cast, a wider amount would lose the open windows.
+	aggregates, archive := "orders: count(), total: sum(amount::float8)", ""
 	if r.largest {
 		aggregates += ", largest: max(amount)"
 	}
