@@ -152,7 +152,8 @@ func TestRemedyForAQuietPartition(t *testing.T) {
 	r := newRemedy(t, "${KAFKA}", nil, nil)
 	r.script("create table t (at timestamptz, watermark for at as at)",
 		"with (connector = 'kafka', brokers = '${KAFKA}', topic = 'in'/**/);",
-		"create materialized view v as select count(*) as n from tumble(t, at, interval '1 day') group by window_start;")
+		"create materialized view v with (emit = 'final') as",
+		"select count(*) as n from tumble(t, at, interval '1 day') group by window_start;")
 	at := time.Date(2024, 1, 1, 0, 0, 0, 0, time.UTC)
 	produce := func(partition int32) {
 		event := fmt.Appendf(nil, `{"at": %q}`, at.Format(time.RFC3339))

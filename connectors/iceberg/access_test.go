@@ -242,7 +242,8 @@ func testS3Tables(t *testing.T, moto, server string) {
 	if len(at.Snapshots()) != 12 || at.Properties()["write.metadata.delete-after-commit.enabled"] != "" {
 		t.Errorf("the table has %d snapshots, want 12, and the properties %v", len(at.Snapshots()), at.Properties())
 	}
-	if got, want := requests(), []string{"ASIATEST us-west-2 GET", "ASIATEST us-west-2 PUT"}; !slices.Equal(got, want) {
+	// The sink remembers what it has written, so it reads nothing.
+	if got, want := requests(), []string{"ASIATEST us-west-2 PUT"}; !slices.Equal(got, want) {
 		t.Errorf("S3 has received %q, want %q", got, want)
 	}
 	c.expect(t, s.Name, strings.Fields("0|11 1|0 2|0 3|0 4|0 5|0 6|0 7|0 8|0 9|0 10|0 11|0 12|0")...)
