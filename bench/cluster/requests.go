@@ -124,6 +124,7 @@ func (c *cluster) prepare(ctx context.Context, pace string, coordinators, worker
 // waitSteady waits until every worker has an assignment and, if idle is set, until compaction and
 // garbage collection have finished.
 func (c *cluster) waitSteady(ctx context.Context, idle bool) error {
+	wasSteady := false // one period may have passed before the workers have begun
 	for until := time.Now().Add(waitTimeout); ; {
 		n, err := c.callsDuring(ctx, 3*time.Second)
 		if err != nil {
@@ -132,9 +133,12 @@ func (c *cluster) waitSteady(ctx context.Context, idle bool) error {
 		_, s, err := c.leader(ctx) // an error is expected until the previous leader's lease has expired
 		assigned := err == nil && len(s.Workers) == requestWorkers && !slices.ContainsFunc(s.Workers,
 			func(w *controlpb.WorkerStatus) bool { return !w.HasGroup })
-		if assigned && (!idle || n[metered.GetRange]+n[metered.Delete] == 0) { // ignore lease renewals
+		isQuiet := n[metered.GetRange]+n[metered.Put]+n[metered.Delete] == 0 // ignore lease renewals
+		isSteady := assigned && (!idle || isQuiet)
+		if isSteady && (wasSteady || !idle) {
 			return nil
 		}
+		wasSteady = isSteady
 		if time.Now().After(until) {
 			return errors.Join(fmt.Errorf("the job has not reached a steady state after %s: %s", waitTimeout, s), err)
 		}

@@ -95,7 +95,7 @@ var benchAll = flag.Bool("all-parts", false, "run all parts of the cluster bench
 // matter.
 func TestBenchCluster(t *testing.T) {
 	tier.Full(t)
-	args := []string{"cluster", "--quick", "--json"}
+	args := []string{"cluster", "--quick", "--json", "--bucket", t.TempDir()}
 	if !*benchAll {
 		args = append(args, "--only", "requests")
 	}
