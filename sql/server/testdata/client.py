@@ -45,4 +45,4 @@ with psycopg.connect(sys.argv[1]) as c:
         done.set()
         canceler.join()
     c.rollback()
-    assert c.execute("select n from totals").fetchone() == (13,)
+    assert c.execute("select n, (select count(*) from guests) from totals").fetchone() == (3, 13)
