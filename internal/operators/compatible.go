@@ -69,10 +69,11 @@ func termNamed(terms []*pb.Term, name string) *pb.Term {
 
 func termsDiffer(was, now []*pb.Term) string {
 	var all []string
+	gainsFingerprints := false
 	for _, t := range now {
 		switch old := termNamed(was, t.Name); {
 		case old == nil && t.Name == rowstore.FingerprintTerm:
-			all = append(all, "its input was append-only and is a changelog")
+			gainsFingerprints = true
 		case old == nil:
 			all = append(all, fmt.Sprintf("its %s is now %s", t.Name, t.Value))
 		case old.Value != t.Value:
@@ -83,6 +84,9 @@ func termsDiffer(was, now []*pb.Term) string {
 		if termNamed(now, old.Name) == nil {
 			all = append(all, fmt.Sprintf("its %s was %s", old.Name, old.Value))
 		}
+	}
+	if gainsFingerprints && all == nil { // a sort order needs them too
+		return "its input was append-only and is a changelog"
 	}
 	return strings.Join(all, ", ")
 }
