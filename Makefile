@@ -95,6 +95,7 @@ test-all: full-tools
 	SABOT_POSTGRES=$(POSTGRES18) $(TEST) -timeout 1h ./connectors/postgres
 	cd deploy && PATH="$$PATH:$(CURDIR)/.tools/conda/helm/bin" $(TEST) -timeout 20m ./...
 	cd test/page && $(TEST) ./...
+	cd bench/pebble && $(GO) vet .
 	$(MAKE) page-libraries && git diff --exit-code --stat internal/web/assets/vendor
 	promtool test rules deploy/monitoring/alerts_test.yaml
 
