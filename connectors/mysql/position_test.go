@@ -1,6 +1,11 @@
-package mysql
+package mysql_test
 
-import "testing"
+import (
+	"strings"
+	"testing"
+
+	"github.com/sabot-stream/sabot/connectors/mysql"
+)
 
 // Buckets hold such positions, so all later versions must read them. Never change the text.
 func TestRecordedPosition(t *testing.T) {
@@ -11,7 +16,10 @@ func TestRecordedPosition(t *testing.T) {
 		`"repairs":[{"relation":8,"key":["k"]}],"truncate":true,"resync":true,"restarts":9,"relation":10,` +
 		`"ranges":[{"from":["f"],"until":["u"],"after":["a"],"whole":true}],"single":true,"scanning":true,` +
 		`"after":["a"],"bound":["u"],"began":11,"rows":12,"mixed":true,"zero_dates":true,"created_by":13}}`
-	if p, err := decodePosition(recorded); err != nil || p.encode() != recorded {
-		t.Errorf("the position is read as %s, with the error %v", p.encode(), err)
+	// A repair decodes the position, and adds only its keys.
+	source := mysql.Source{URL: "mysql://user@localhost/shop", Table: "orders"}
+	got := source.Capabilities().Capture.Repair(recorded, [][]string{{"more"}})
+	if string(got) != strings.Replace(recorded, `[["r"]]`, `[["r"],["more"]]`, 1) {
+		t.Errorf("the position is read as %s", got)
 	}
 }
