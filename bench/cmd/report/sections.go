@@ -37,7 +37,7 @@ var sections = []section{
 	{"scaling", cluster + "--only speedup", "--quick"},
 	{"pauses", cluster + "--only pauses --minio .tools/minio", "--quick"},
 	{"requests", cluster + "--only requests --minio .tools/minio", "--quick"},
-	{"fanout", "env SABOT_TIER=integration bin/bench-fanout -test.run TestSpeedup", ""},
+	{"fanout", "env SABOT_TIER=full bin/bench-fanout -test.run TestSpeedup", ""},
 	{"state", "bin/sabot-bench state --json --rows 6M --memory 224", "--keys 100k --rows 200k"},
 	{"resume", "bin/sabot-bench resume --json --sizes 10,1000 --starts 3 --cuts 0", "--quick"},
 	{"checkpoints", "bin/sabot-bench resume --json --sizes 10000 --starts 1 --cuts 1", "--quick"},
