@@ -43,10 +43,11 @@ func release(cols []arrow.Array) {
 type probeRow struct {
 	row int32
 	// of the key
-	slot     uint32
-	at       base.Time // expiry time, or the end of the window
-	degree   int32     // number of matches
-	keyFound bool      // the build side has a row with this key, matching or not
-	null     bool      // the key contains a null, so it matches nothing
-	filtered bool      // see sideFilter
+	slot      uint32
+	at        base.Time // expiry time, or the end of the window
+	degree    int32     // number of matches
+	keyFound  bool      // the build side has a row with this key, matching or not
+	null      bool      // the key contains a null, so it matches nothing
+	filtered  bool      // see sideFilter
+	redundant bool      // see markRedundant
 }

@@ -367,6 +367,7 @@ func (j *join) updateDegree(s *joinState, p pair) {
 func (j *join) emitAndStore(out operator.Collector) error {
 	me, other := j.state[j.in], j.state[1-j.in]
 	j.prefetchRetracted(me)
+	j.markRedundant(me)
 	for v := range j.probes {
 		x := &j.probes[v]
 		sign := j.sign(x.row)
@@ -382,7 +383,8 @@ func (j *join) emitAndStore(out operator.Collector) error {
 		// never was, or the same match has deleted it.
 		case (x.null || final) && !deferred,
 			me.dropOnMatch && x.degree > 0,
-			me.existenceOnly && j.hasOne(me, x):
+			x.redundant,
+			me.existenceOnly && me.ordered == nil && me.hasRows(x.slot):
 		case x.filtered:
 			if me.unique {
 				me.insertMarker(j.b, x)
@@ -436,6 +438,28 @@ func (j *join) release(other *joinState, x *probeRow, out operator.Collector) er
 		}
 	}
 	return j.shedBetweenKeys(out)
+}
+
+// markRedundant flags the probes that an ordered side need not store, because it keeps one row per key and
+// window. It runs before the batch is stored: reading a key that has just been written would seal a run each time.
+func (j *join) markRedundant(me *joinState) {
+	if !me.existenceOnly || me.ordered == nil {
+		return
+	}
+	type keyWindow struct {
+		slot uint32
+		end  base.Time
+	}
+	seen := map[keyWindow]bool{}
+	for v := range j.probes {
+		x := &j.probes[v]
+		k := keyWindow{slot: x.slot}
+		if me.expiry.window {
+			k.end = x.at
+		}
+		x.redundant = seen[k] || j.hasOne(me, x)
+		seen[k] = true
+	}
 }
 
 // hasOne reports whether the key has a stored row in the same window.
