@@ -73,7 +73,7 @@ func describe(ctx context.Context, env *Env, r describeInput, inferred func(stri
 			in.add(x.source)
 			continue
 		}
-		if d.isDispensable(n) { // the edit may be meant to get rid of it
+		if slices.Contains(r.standIns, n) && d.isDispensable(n) { // the edit may be meant to get rid of it
 			continue
 		}
 		// Waiting for a source that an edit has added would silently pause the other sources.
@@ -98,7 +98,7 @@ func describe(ctx context.Context, env *Env, r describeInput, inferred func(stri
 }
 
 func describeError(n *plan.Node, err error) error {
-	return fmt.Errorf("source %q (%s): %w", n.Name, n.At, connectors.OfSource(n.Impl).Advise(err, n.Name))
+	return fmt.Errorf("source %q (%s): %w", n.TableName(), n.At, connectors.OfSource(n.Impl).Advise(err, n.Name))
 }
 
 // describe adds sources that an edit reads from the beginning to the input.
@@ -132,11 +132,11 @@ func (d *inputDescriber) isDormant(n *plan.Node) bool {
 	return !n.IsMirrored() && d.was.Node(n.Name) == nil && slices.ContainsFunc(d.was.Nodes, n.IsTwinOf)
 }
 
-// isDispensable reports whether a source is a stand-in that only changed statements have read.
-func (d *inputDescriber) isDispensable(n *plan.Node) bool {
+// isDispensable reports whether only changed statements have read a stand-in.
+func (d *inputDescriber) isDispensable(standIn *plan.Node) bool {
 	for _, own := range d.plan.Nodes {
 		isNewTwin := d.plan.Inputs[own.Name] != nil && d.was.Inputs[own.Name] == nil
-		if own == n || (own.IsTwinOf(n) && !isNewTwin) {
+		if own.IsTwinOf(standIn) && !isNewTwin {
 			return false
 		}
 	}

@@ -48,7 +48,7 @@ func (a *attempt) compareSources() error {
 			err = a.recordSource(checkpoint.SourceOf(a.Manifest, name), next, connectors.TypeModifiers(info.Schema))
 		}
 		if err != nil {
-			errs = append(errs, fmt.Errorf("source %q (%s): %w", name, n.Spec.At, caps.Advise(err, name)))
+			errs = append(errs, fmt.Errorf("source %q (%s): %w", n.Spec.TableName(), n.Spec.At, caps.Advise(err, name)))
 		}
 	}
 	return errors.Join(errs...)

@@ -157,7 +157,7 @@ func (d *describer) describe(n *plan.Node) (schema *arrow.Schema, err error) {
 		}
 	}
 	if d.failure == nil {
-		d.failed, d.failure = n, fmt.Errorf("source %q (%s): %w", n.Name, n.At, err)
+		d.failed, d.failure = n, fmt.Errorf("source %q (%s): %w", n.TableName(), n.At, err)
 	}
 	return nil, err
 }

@@ -251,8 +251,8 @@ func TestAStartReportsTheErrorOfANewSource(t *testing.T) {
 	write(t, "1.jsonl", `{"op":"c","after":"{}","source":{"connector":"mongodb"}}`)
 	for _, situation := range []string{"a new job", "an edit"} {
 		err := start(t, sqljob.Parse("shop.sql", first+added, nil), false)
-		if !strings.Contains(fmt.Sprint(err), "ExtractNewDocumentState") {
-			t.Errorf("%s fails with %v, want the error of the source", situation, err)
+		if text := fmt.Sprint(err); !strings.Contains(text, `source "e" (`) || !strings.Contains(text, "ExtractNewDocumentState") {
+			t.Errorf("%s fails with %v, want the error of the source e", situation, err)
 		}
 		play(t, first)
 	}
