@@ -18,6 +18,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/changecodec"
 	"github.com/sabot-stream/sabot/internal/operators"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
+	"github.com/sabot-stream/sabot/internal/operators/rowstore"
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/testutil/optest"
 	"github.com/sabot-stream/sabot/objstate"
@@ -311,6 +312,19 @@ func TestIncompatibility(t *testing.T) {
 		}
 		if got := operators.Incompatibility(table(c.was), table(c.now)); got != c.want {
 			t.Errorf("from %+v to %+v: %q, want %q", c.was, c.now, got, c.want)
+		}
+	}
+}
+
+// A sorted table stores fingerprints although its input is still append-only.
+func TestIncompatibilityOfFingerprints(t *testing.T) {
+	sorted := &pb.Term{Name: "sort order", Value: "n"}
+	for want, terms := range map[string][]*pb.Term{
+		"its input was append-only and is a changelog": {rowstore.Fingerprinted()},
+		"its sort order is now n":                      {sorted, rowstore.Fingerprinted()},
+	} {
+		if got := operators.Incompatibility(&pb.Table{}, &pb.Table{Terms: terms}); got != want {
+			t.Errorf("with the terms %v: %q, want %q", terms, got, want)
 		}
 	}
 }
