@@ -242,7 +242,6 @@ func testS3Tables(t *testing.T, moto, server string) {
 	if len(at.Snapshots()) != 12 || at.Properties()["write.metadata.delete-after-commit.enabled"] != "" {
 		t.Errorf("the table has %d snapshots, want 12, and the properties %v", len(at.Snapshots()), at.Properties())
 	}
-	// The sink remembers what it has written, so it reads nothing.
 	if got, want := requests(), []string{"ASIATEST us-west-2 PUT"}; !slices.Equal(got, want) {
 		t.Errorf("S3 has received %q, want %q", got, want)
 	}
