@@ -114,7 +114,7 @@ func (l *Loads) lane(of *lane, now time.Time) *pb.LaneLoad {
 	if d := now.Sub(l.meters[of.meter].at).Nanoseconds(); d > 0 {
 		x.RowsPerSecond = float64(of.meter.rows.Load()-l.meters[of.meter].rows) / time.Duration(d).Seconds()
 		for _, o := range of.times {
-			spent := o.nanos.Load()
+			spent := max(l.times[o.nanos], of.meter.timeOf(o.nanos, now))
 			x.Operators = append(x.Operators, &pb.OperatorLoad{Name: o.name,
 				Busy: min(1, float64(spent-l.times[o.nanos])/float64(d))})
 			l.times[o.nanos] = spent

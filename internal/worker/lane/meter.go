@@ -27,9 +27,9 @@ type meter struct {
 	kind      atomic.Int32    // reason of the current wait; 0: none
 	since     atomic.Int64    // start of the current wait
 
-	// The running operator's time counter and start time. Only the lane uses them.
-	operator *atomic.Int64 // nil: none
-	from     int64
+	// The running operator's time counter, and the time up to which it has been charged.
+	operator atomic.Pointer[atomic.Int64] // nil: none
+	from     atomic.Int64
 }
 
 func newMeter(c clock.Clock, watermark base.Time) *meter {
@@ -47,9 +47,9 @@ func (m *meter) begin(k waitReason) {
 
 func (m *meter) end() {
 	now := m.clock.Now().UnixNano()
+	m.from.Store(now)
 	k := m.kind.Swap(0)
 	m.spent[k].Add(now - m.since.Load())
-	m.from = now
 }
 
 // blocked runs wait and counts its duration as backpressure.
@@ -63,13 +63,24 @@ func (m *meter) blocked(wait func() error) error {
 func (m *meter) work(operator *atomic.Int64) {
 	now := m.clock.Now().UnixNano()
 	m.charge(now)
-	m.operator, m.from = operator, now
+	m.operator.Store(operator)
 }
 
 func (m *meter) charge(now int64) {
-	if m.operator != nil {
-		m.operator.Store(m.operator.Load() + now - m.from)
+	from := m.from.Swap(now)
+	if operator := m.operator.Load(); operator != nil {
+		operator.Add(now - from)
 	}
+}
+
+// timeOf returns the nanoseconds that an operator has worked, including a call that has not returned yet.
+// The lane may charge that call at any moment, so the result may be too low, but never too high.
+func (m *meter) timeOf(operator *atomic.Int64, now time.Time) int64 {
+	spent := operator.Load()
+	if m.operator.Load() == operator && m.kind.Load() == 0 {
+		spent += max(0, now.UnixNano()-m.from.Load())
+	}
+	return spent
 }
 
 // waited returns the total time of all waits until now.

@@ -88,8 +88,14 @@ func TestTimeOfOperators(t *testing.T) {
 		time.Sleep(time.Second)
 		leaveInner := s.enter(call{time: &second})
 		time.Sleep(10 * time.Second)
+		if got := time.Duration(m.timeOf(&second, time.Now())); got != 10*time.Second {
+			t.Errorf("during its call, the operator has taken %s, want 10s", got)
+		}
 		m.begin(forBackpressure)
 		time.Sleep(100 * time.Second)
+		if got := time.Duration(m.timeOf(&second, time.Now())); got != 10*time.Second {
+			t.Errorf("during a wait, the operator has taken %s, want 10s", got)
+		}
 		m.end()
 		time.Sleep(10 * time.Second)
 		leaveInner()
