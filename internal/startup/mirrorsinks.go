@@ -150,7 +150,7 @@ func (p *mirrorPlanner) examine(ctx context.Context, t *mirror.Table, isNamed bo
 	if p.last == nil {
 		remedy = "--existing-output=replace"
 	}
-	problem := "has rows that the mirror has no record of"
+	problem := "has rows that the mirror has no record of, and that another job may have written"
 	if !hasRows {
 		problem = "gets its rows from another run, which may be this job in another bucket"
 	}
