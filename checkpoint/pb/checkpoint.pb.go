@@ -2731,14 +2731,17 @@ type Described struct {
 	Immediate bool                   `protobuf:"varint,95,opt,name=immediate,proto3" json:"immediate,omitempty"` // the node is an immediate sink
 	Asserts   bool                   `protobuf:"varint,7,opt,name=asserts,proto3" json:"asserts,omitempty"`      // a row that fails in it stops the job; see plan.Assert
 	// These tell a recovery, which runs without the job's program, what to expect of a source or sink.
-	Transient     bool   `protobuf:"varint,250,opt,name=transient,proto3" json:"transient,omitempty"`                     // the source cannot read committed rows again
-	FollowsLog    bool   `protobuf:"varint,251,opt,name=follows_log,json=followsLog,proto3" json:"follows_log,omitempty"` // the source captures a table from a log that is released at each commit
-	Keyed         bool   `protobuf:"varint,252,opt,name=keyed,proto3" json:"keyed,omitempty"`                             // the sink replaces rows by key
-	Rewinds       bool   `protobuf:"varint,253,opt,name=rewinds,proto3" json:"rewinds,omitempty"`                         // the sink can withdraw rows that it has appended
-	Owner         string `protobuf:"bytes,180,opt,name=owner,proto3" json:"owner,omitempty"`                              // the user's operator of which the node is a step; empty: the node itself
-	Location      string `protobuf:"bytes,220,opt,name=location,proto3" json:"location,omitempty"`                        // the identity of a source or sink, with ${NAME} in place of each secret
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Transient  bool   `protobuf:"varint,250,opt,name=transient,proto3" json:"transient,omitempty"`                     // the source cannot read committed rows again
+	FollowsLog bool   `protobuf:"varint,251,opt,name=follows_log,json=followsLog,proto3" json:"follows_log,omitempty"` // the source captures a table from a log that is released at each commit
+	Keyed      bool   `protobuf:"varint,252,opt,name=keyed,proto3" json:"keyed,omitempty"`                             // the sink replaces rows by key
+	Rewinds    bool   `protobuf:"varint,253,opt,name=rewinds,proto3" json:"rewinds,omitempty"`                         // the sink can withdraw rows that it has appended
+	Owner      string `protobuf:"bytes,180,opt,name=owner,proto3" json:"owner,omitempty"`                              // the user's operator of which the node is a step; empty: the node itself
+	Location   string `protobuf:"bytes,220,opt,name=location,proto3" json:"location,omitempty"`                        // the identity of a source or sink, with ${NAME} in place of each secret
+	// These tell the status why a job makes no progress.
+	Function       string `protobuf:"bytes,254,opt,name=function,proto3" json:"function,omitempty"`                                      // the name of the external function that the node calls
+	NeedsLaterRows bool   `protobuf:"varint,255,opt,name=needs_later_rows,json=needsLaterRows,proto3" json:"needs_later_rows,omitempty"` // see plan.Plan.NeedsLaterRows
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Described) Reset() {
@@ -2867,6 +2870,20 @@ func (x *Described) GetLocation() string {
 		return x.Location
 	}
 	return ""
+}
+
+func (x *Described) GetFunction() string {
+	if x != nil {
+		return x.Function
+	}
+	return ""
+}
+
+func (x *Described) GetNeedsLaterRows() bool {
+	if x != nil {
+		return x.NeedsLaterRows
+	}
+	return false
 }
 
 // History is a downsampled time series of the last hour's commits.
@@ -9897,7 +9914,7 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\x05cells\x18\x01 \x03(\tR\x05cells\x12\x1e\n" +
 	"\n" +
 	"retraction\x18\x02 \x01(\bR\n" +
-	"retraction\"\xf4\x02\n" +
+	"retraction\"\xbc\x03\n" +
 	"\tDescribed\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x14\n" +
 	"\x05stage\x18\x02 \x01(\rR\x05stage\x12\x18\n" +
@@ -9913,7 +9930,9 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\x05keyed\x18\xfc\x01 \x01(\bR\x05keyed\x12\x19\n" +
 	"\arewinds\x18\xfd\x01 \x01(\bR\arewinds\x12\x15\n" +
 	"\x05owner\x18\xb4\x01 \x01(\tR\x05owner\x12\x1b\n" +
-	"\blocation\x18\xdc\x01 \x01(\tR\blocation\"Y\n" +
+	"\blocation\x18\xdc\x01 \x01(\tR\blocation\x12\x1b\n" +
+	"\bfunction\x18\xfe\x01 \x01(\tR\bfunction\x12)\n" +
+	"\x10needs_later_rows\x18\xff\x01 \x01(\bR\x0eneedsLaterRows\"Y\n" +
 	"\aHistory\x12\x17\n" +
 	"\astep_us\x18\x01 \x01(\x03R\x06stepUs\x125\n" +
 	"\asamples\x18\x02 \x03(\v2\x1b.sabot.checkpoint.v1.SampleR\asamples\"\x81\x04\n" +

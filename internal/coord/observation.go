@@ -12,7 +12,7 @@ type observation struct {
 	load   *pb.Load // nil: none yet
 	at     time.Time
 	splits map[splitKey]*pb.SplitLoad
-	marks  map[any]mark    // keys are of type splitKey or laneKey
+	marks  map[any]mark    // keys are of type splitKey, laneKey or inputKey
 	work   map[uint32]work // by stage
 	// Like work, these are exponentially decaying sums.
 	splitRows map[splitKey]float64 // of rows per second
@@ -44,7 +44,10 @@ type laneKey struct {
 	lo    uint64
 }
 
-// mark is the progress of a split or lane, with the time of its last change.
+// inputKey identifies the committed input of the whole job. Watched files have no open split that could show it.
+type inputKey struct{}
+
+// mark is the progress of a split, a lane or the input, with the time of its last change.
 type mark struct {
 	rows, watermark int64
 	started         bool // it has a watermark
@@ -75,6 +78,7 @@ func (t observation) next(l *pb.Load, manifest *pb.Manifest, group uint32, now t
 			put(k, mark{rows: s.Rows, watermark: s.WatermarkUs, started: s.HasWatermark})
 		}
 	}
+	put(inputKey{}, mark{rows: checkpoint.RowsRead(manifest)})
 	n.addWork(t)
 	for _, x := range l.Lanes {
 		if x.Hi > 0 {

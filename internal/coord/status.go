@@ -55,18 +55,19 @@ func (s Status) RetainedLogs() (logs []*pb.RetainedLog) {
 
 // WorkerStatus describes a worker.
 type WorkerStatus struct {
-	ID        WorkerID
-	Name      string
-	Group     uint32
-	Has       bool // it has a group
-	Leaving   bool
-	Silent    time.Duration // since its last message
-	Progress  *pb.Progress  // nil: none since its group started
-	Load      *pb.Load      // nil: none since its group started
-	LoadAge   time.Duration
-	LaneStill []time.Duration // for each lane of Load: how long its watermark has not risen; 0: unknown
-	Open      uint64          // number of the open checkpoint, if it waits for this worker; 0: none
-	OpenFor   time.Duration
+	ID         WorkerID
+	Name       string
+	Group      uint32
+	Has        bool // it has a group
+	Leaving    bool
+	Silent     time.Duration // since its last message
+	Progress   *pb.Progress  // nil: none since its group started
+	Load       *pb.Load      // nil: none since its group started
+	LoadAge    time.Duration
+	LaneStill  []time.Duration // for each lane of Load: how long its watermark has not risen; 0: unknown
+	InputStill time.Duration   // how long the job has committed no new input, as far as its reports show; 0: unknown
+	Open       uint64          // number of the open checkpoint, if it waits for this worker; 0: none
+	OpenFor    time.Duration
 	// Quarantine is why the worker gets no work, if that is so, and QuarantineFor the remaining time.
 	Quarantine    string
 	QuarantineFor time.Duration
@@ -121,6 +122,7 @@ func (w *member) status(now time.Time) WorkerStatus {
 		return s
 	}
 	s.Load, s.LoadAge = w.observed.load, now.Sub(w.observed.at)
+	s.InputStill = now.Sub(w.observed.marks[inputKey{}].since)
 	for _, l := range s.Load.Lanes {
 		still := time.Duration(0)
 		if mk, ok := w.observed.marks[laneKey{l.Stage, l.Lo}]; ok && l.Hi > 0 {

@@ -34,7 +34,7 @@ func (s Status) Why() Why {
 	if s.Manifest.FinishedUs != 0 {
 		return Why{}
 	}
-	e := explanation{Status: s, owner: map[uint32]string{}, fails: map[string]bool{}}
+	e := explanation{Status: s, owner: map[uint32]string{}, fails: map[string]bool{}, calls: map[uint32]bool{}}
 	for _, w := range s.Workers {
 		if w.Has {
 			e.owner[w.Group] = w.Name
@@ -45,13 +45,14 @@ func (s Status) Why() Why {
 	e.connectors()
 	e.snapshots()
 	e.sinks()
+	e.functions()
 	// Paused sources look stalled and blocked, but that is only a symptom.
 	if !s.Manifest.Ended && !s.Congested() {
 		e.splits()
 		if len(e.why.Stuck) == 0 { // otherwise a stalled watermark is only a symptom
 			e.partitions()
+			e.silence()
 		}
-		e.silence()
 		e.flow()
 	}
 	return e.why
@@ -93,7 +94,50 @@ type explanation struct {
 	Status
 	owner map[uint32]string // by group: the name of its worker
 	fails map[string]bool   // sources that cannot be reached
+	calls map[uint32]bool   // groups that wait for an external function, so that their splits only look stalled
 	why   Why
+}
+
+// busiest returns the operator that takes most of the time of one of the lanes, or nil.
+func busiest(lanes ...*pb.LaneLoad) (found *pb.OperatorLoad) {
+	for _, l := range lanes {
+		for _, o := range l.Operators {
+			if o.Busy >= mostly && o.Busy > found.GetBusy() {
+				found = o
+			}
+		}
+	}
+	return found
+}
+
+// functionOf returns the name of the external function that an operator calls, or "".
+func (e *explanation) functionOf(o *pb.OperatorLoad) string {
+	for _, d := range e.Manifest.Described {
+		if d.Name == o.Name {
+			return d.Function
+		}
+	}
+	return ""
+}
+
+// subject names an operator in the terms of the script.
+func (e *explanation) subject(o *pb.OperatorLoad) string {
+	if function := e.functionOf(o); function != "" {
+		return fmt.Sprintf("function %q", function)
+	}
+	return fmt.Sprintf("%q", checkpoint.LabelOf(e.Manifest, o.Name))
+}
+
+// functions finds the external functions that limit the speed of a worker.
+func (e *explanation) functions() {
+	var found []string
+	for _, w := range e.Workers {
+		if o := busiest(w.Load.GetLanes()...); w.Has && o.GetBusy() >= saturated && e.functionOf(o) != "" {
+			e.calls[w.Group] = true
+			found = append(found, fmt.Sprintf("%s at %s is busy for %s of the time", e.subject(o), w.Name, percent(o.Busy)))
+		}
+	}
+	addFindings(&e.why.Slow, found)
 }
 
 // addFindings appends up to maxSimilar findings and a count of the rest.
@@ -202,7 +246,7 @@ func (e *explanation) sinks() {
 
 // snapshotWaits explains each phase of a snapshot, as named by package worker.
 var snapshotWaits = map[string]string{
-	"align":  "the barrier has not reached every lane",
+	"align":  "earlier rows are still being processed",
 	"encode": "its state is being encoded",
 	"upload": "it is being written to the bucket",
 	"":       "the worker has not started it",
@@ -219,8 +263,11 @@ func (e *explanation) snapshots() {
 		if phase == "upload" && w.bucketFails() {
 			continue
 		}
-		text := fmt.Sprintf(
-			"checkpoint %d has been open at %s for %s: %s", w.Open, w.Name, seconds(w.OpenFor), snapshotWaits[phase])
+		cause := snapshotWaits[phase]
+		if o := busiest(w.Load.GetLanes()...); o != nil && phase == "align" {
+			cause = "it waits for " + e.subject(o)
+		}
+		text := fmt.Sprintf("checkpoint %d has been open at %s for %s: %s", w.Open, w.Name, seconds(w.OpenFor), cause)
 		if phase != "" {
 			text += fmt.Sprintf(" (phase %s)", phase)
 		}
@@ -240,7 +287,7 @@ func (e *explanation) splits() {
 	started, mayBeEmpty := false, e.tablesThatMayBeEmpty()
 	for i, s := range e.Splits {
 		switch {
-		case !s.reading() || e.fails[s.Source] || mayBeEmpty[s.Source]:
+		case !s.reading() || e.fails[s.Source] || e.calls[s.Group] || mayBeEmpty[s.Source]:
 		case !s.Started && s.Rows == 0 && s.Still >= stuckAfter:
 			unstarted = append(unstarted, s)
 		case s.Started:
@@ -298,29 +345,30 @@ func (e *explanation) quietRemedy() string {
 const allQuietRemedy = ". All splits are quiet: to let the watermark follow the clock, " +
 	"set event_time.idle = '10s then clock'"
 
-// silence finds windows that stay open because all splits are idle. That is normal for a quiet input, so
+// silence finds windows that stay open because all input is quiet. That is normal for a quiet input, so
 // the job does not count as stuck.
 func (e *explanation) silence() {
-	var last *SplitStatus
-	for i, s := range e.Splits {
-		if s.Ended {
-			continue
+	var quiet time.Duration
+	for _, w := range e.Workers {
+		if w.Has {
+			quiet = max(quiet, w.InputStill)
 		}
-		if !s.Idle || s.Still < stuckAfter {
+	}
+	for _, s := range e.Splits {
+		if s.LagRows > 0 || s.LagBytes > 0 || e.calls[s.Group] {
 			return
 		}
-		if s.Started && (last == nil || s.WatermarkUs > last.WatermarkUs) {
-			last = &e.Splits[i]
+		if !s.Ended {
+			quiet = min(quiet, s.Still)
 		}
 	}
-	if last == nil {
+	if quiet < stuckAfter {
 		return
 	}
-	// A watermark that follows the clock has passed the latest row, if only by one step.
-	for _, o := range e.Manifest.Operators {
-		if o.LatestUs != nil && *o.LatestUs >= last.WatermarkUs {
-			e.why.Slow = append(e.why.Slow, fmt.Sprintf("the last windows stay open, because the watermark has been "+
-				"at %s for %s", checkpoint.Instant(last.WatermarkUs), seconds(last.Still))+allQuietRemedy)
+	for _, d := range e.Manifest.Described {
+		if d.NeedsLaterRows && checkpoint.OperatorOf(e.Manifest, d.Name).GetRowsIn() > 0 {
+			e.why.Slow = append(e.why.Slow, fmt.Sprintf("the last windows of %q stay open, because no row has arrived "+
+				"for %s", checkpoint.LabelOf(e.Manifest, d.Name), seconds(quiet))+allQuietRemedy)
 			return
 		}
 	}
@@ -420,6 +468,11 @@ func (e *explanation) flow() {
 		// Report one cause per worker. Backpressure propagates upstream, so blocked sources are
 		// only a symptom if a queue is full.
 		switch {
+		case e.calls[w.Group]: // see functions
+		case behind != nil && busiest(behind) != nil:
+			o := busiest(behind)
+			full = append(full, fmt.Sprintf("%s at %s cannot keep up: for %s, it is busy for %s of the time",
+				e.subject(o), w.Name, e.partitionsOf(behind), percent(o.Busy)))
 		case behind != nil:
 			text := fmt.Sprintf(
 				"the queue of stage %d at %s is full: the lane of %s is busy for %s of the time",

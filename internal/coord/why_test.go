@@ -55,6 +55,15 @@ func healthyStatus() Status {
 
 func TestWhy(t *testing.T) {
 	const sec = time.Second
+	const windowsStayOpen = `the last windows of "hourly" stay open, because no row has arrived for 1m10s. ` +
+		`All splits are quiet: to let the watermark follow the clock, set event_time.idle = '10s then clock'`
+	quietWindows := func(s *Status) {
+		for i := range s.Splits {
+			s.Splits[i].Still, s.Workers[i].InputStill = 70*sec, 70*sec
+		}
+		s.Manifest.Described = []*pb.Described{{Name: "hourly", NeedsLaterRows: true}}
+		s.Manifest.Operators = []*pb.OperatorCounts{{Name: "hourly", RowsIn: 5}}
+	}
 	for name, c := range map[string]struct {
 		change func(*Status)
 		stuck  []string
@@ -120,8 +129,21 @@ func TestWhy(t *testing.T) {
 		"a snapshot is not aligned": {func(s *Status) {
 			s.Workers[1].Open, s.Workers[1].OpenFor, s.Workers[1].Load.SnapshotPhase = 7, 12*sec, "align"
 		},
-			[]string{"checkpoint 7 has been open at w1 for 12s: the barrier has not reached every lane (phase " +
+			[]string{"checkpoint 7 has been open at w1 for 12s: earlier rows are still being processed (phase " +
 				"align)"}, nil},
+		"a function holds up a snapshot and its source": {func(s *Status) {
+			w := &s.Workers[1]
+			w.Open, w.OpenFor, w.Load.SnapshotPhase = 7, 12*sec, "align"
+			w.Load.Lanes[0].Operators = []*pb.OperatorLoad{{Name: "v.filter", Busy: 0.01}, {Name: "v.call", Busy: 0.99}}
+			s.Manifest.Described = []*pb.Described{{Name: "v.call", Owner: "v", Function: "score"}}
+			s.Splits[1].Started, s.Splits[1].Rows, s.Splits[1].Still = false, 0, 15*sec
+		}, []string{`checkpoint 7 has been open at w1 for 12s: it waits for function "score" (phase align)`},
+			[]string{`function "score" at w1 is busy for 99 % of the time`}},
+		"a view fills its queue": {func(s *Status) {
+			l := s.Workers[1].Load.Lanes[1]
+			l.Full, l.Operators = 1, []*pb.OperatorLoad{{Name: "v.join", Busy: 0.9}}
+			s.Manifest.Described = []*pb.Described{{Name: "v.join", Owner: "v"}}
+		}, nil, []string{`"v" at w1 cannot keep up: for partitions 2 to 3, it is busy for 90 % of the time`}},
 		"a snapshot has not been started": {func(s *Status) { s.Workers[1].Open, s.Workers[1].OpenFor = 7, 12*sec },
 			[]string{"checkpoint 7 has been open at w1 for 12s: the worker has not started it"}, nil},
 		"a snapshot is young": {change: func(s *Status) { s.Workers[1].Open, s.Workers[1].OpenFor = 7, 2*sec }},
@@ -134,13 +156,23 @@ func TestWhy(t *testing.T) {
 			s.Splits[1].Started, s.Splits[1].Rows, s.Splits[1].Still = false, 0, 15*sec
 		}, []string{`split "b" of source "src" at w1 has returned no row for 15s: the watermark waits for it. ` +
 			`All splits are quiet: to let the watermark follow the clock, set event_time.idle = '10s then clock'`}, nil},
-		"all splits are idle, and windows are open": {func(s *Status) {
-			for i := range s.Splits {
-				s.Splits[i].Idle, s.Splits[i].WatermarkUs, s.Splits[i].Still = true, 0, 70*sec
-			}
-			s.Manifest.Operators = []*pb.OperatorCounts{{Name: "hourly", LatestUs: new(int64(5))}}
-		}, nil, []string{`the last windows stay open, because the watermark has been at ` + checkpoint.Instant(0) +
-			` for 1m10s. All splits are quiet: to let the watermark follow the clock, set event_time.idle = '10s then clock'`}},
+		"all splits are quiet, and windows are open": {quietWindows, nil, []string{windowsStayOpen}},
+		"no file is open, but windows are": {func(s *Status) {
+			quietWindows(s)
+			s.Splits = nil
+		}, nil, []string{windowsStayOpen}},
+		"windows are open, and one split has new rows": {change: func(s *Status) {
+			quietWindows(s)
+			s.Splits[1].Still = sec
+		}},
+		"quiet windows follow the clock": {change: func(s *Status) {
+			quietWindows(s)
+			s.Manifest.Described[0].NeedsLaterRows = false
+		}},
+		"quiet windows have had no row": {change: func(s *Status) {
+			quietWindows(s)
+			s.Manifest.Operators = nil
+		}},
 		"no split has returned anything": {func(s *Status) {
 			for i := range s.Splits {
 				s.Splits[i].Started, s.Splits[i].Rows, s.Splits[i].Still = false, 0, 15*sec

@@ -3,7 +3,6 @@ package edit
 import (
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/planner"
@@ -77,13 +76,12 @@ func matchFunctions(stored, next *graph, typed []*planner.Node) (ofStored, ofNex
 // keeps the state.
 func matchCall(s *plan.Node, next *graph) function {
 	f := function{name: s.FunctionID(), reads: s.Process.Call.Columns}
-	nameOf := func(id string) string { return id[:strings.LastIndexByte(id, '@')] }
 	for _, n := range next.Nodes {
 		if n.Process == nil || n.Process.Call == nil {
 			continue
 		}
 		id := n.FunctionID()
-		isSuccessor := n.Process.Call.KeepsState && nameOf(id) == nameOf(s.FunctionID())
+		isSuccessor := n.Process.Call.KeepsState && plan.FunctionName(id) == plan.FunctionName(s.FunctionID())
 		switch {
 		case id != s.FunctionID() && !isSuccessor: // it is other code
 		case gainsTTL(n, s):

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -197,3 +198,6 @@ func (n *Node) FunctionID() string {
 	}
 	return ""
 }
+
+// FunctionName returns the name in the ID of an external function, which is the name, @ and a digest.
+func FunctionName(id string) string { return id[:max(0, strings.LastIndexByte(id, '@'))] }

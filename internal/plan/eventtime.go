@@ -86,17 +86,28 @@ type Watermarks struct {
 // Timed reports whether the source has watermarks.
 func (w Watermarks) Timed() bool { return len(w.Assigners) > 0 }
 
+// followsClock reports whether the watermark advances while the source is idle.
+func (w Watermarks) followsClock() bool {
+	return w.Timed() && !slices.ContainsFunc(w.Assigners, func(n *Node) bool { return !n.TimeSpec().FollowsClock })
+}
+
+// NeedsLaterRows reports whether n has windows whose results appear only when later rows advance the watermark.
+func (p *Plan) NeedsLaterRows(n *Node) bool {
+	if n.Window == nil || n.EmitsEarly() || n.Window.Kind == ClockWindow || n.Window.Kind == CountWindow {
+		return false
+	}
+	return !slices.ContainsFunc(p.SourcesOf(n), func(source *Node) bool { return p.WatermarksOf(source).followsClock() })
+}
+
 // ByClock returns the watermark of a source that is idle at the given time, or the zero time unless it
 // follows the clock. It advances in steps, because each step costs a commit.
 func (w Watermarks) ByClock(now time.Time) time.Time {
-	var delay time.Duration
-	follows := w.Timed()
-	for _, n := range w.Assigners {
-		follows = follows && n.TimeSpec().FollowsClock
-		delay = max(delay, n.TimeSpec().MaxDelay)
-	}
-	if !follows {
+	if !w.followsClock() {
 		return time.Time{}
+	}
+	var delay time.Duration
+	for _, n := range w.Assigners {
+		delay = max(delay, n.TimeSpec().MaxDelay)
 	}
 	return now.Add(-delay).Truncate(min(max(w.Idle, time.Second), time.Minute))
 }

@@ -154,6 +154,7 @@ func (g *Graph) Described() (out []*pb.Described) {
 				Asserts:   n.Spec.Filter != nil && n.Spec.Filter.Calls(plan.Assert),
 				Transient: connectors.OfSource(n.Spec.Impl).Transient,
 			}
+			d.Function, d.NeedsLaterRows = plan.FunctionName(n.Spec.FunctionID()), g.Plan.NeedsLaterRows(n.Spec)
 			_, d.FollowsLog = connectors.AsCapture(n.Spec.Impl)
 			_, rewinds := n.Spec.Impl.(connectors.Rewinder)
 			d.Rewinds = rewinds && !n.Spec.IsMirrored()
