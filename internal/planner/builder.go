@@ -90,6 +90,9 @@ func (b *Builder) Add(spec plan.Spec, inputs ...*plan.Node) (*plan.Node, error) 
 	return added.Spec, nil
 }
 
+// AllowRename lets a result of Add give up its name if another node has the same one.
+func (b *Builder) AllowRename(n *plan.Node) { b.nodes[n.ID].generated = true }
+
 // appendUntyped adds a node as it is written, for a later Bind to check. Add must not get it as an input.
 func (b *Builder) appendUntyped(spec plan.Spec, inputs ...*plan.Node) *plan.Node {
 	n := &typedNode{Node: Node{Node: operator.Node{Spec: b.newNode(spec)}}, inputs: b.typed(inputs)}

@@ -183,6 +183,11 @@ func (c *compiler) copyNodes(q *result) (err error) {
 		if copies[n], err = c.Add(spec, inputs...); err != nil {
 			return err
 		}
+		// An edit may have given this result a node of another one, whose names return when it is lowered again.
+		// The merge finds the state without them.
+		if n.Source == nil {
+			c.AllowRename(copies[n])
+		}
 		if n.Source != nil || n.Lookup != nil {
 			c.connectors[copies[n]] = c.Earlier.Connectors[n.Name]
 		}

@@ -353,3 +353,30 @@ func TestTwinSourcesKeepTheirOwnTypes(t *testing.T) {
 		})
 	}
 }
+
+// The view pairs takes over the aggregation of totals, together with its name. Later, totals is lowered again.
+func TestAViewKeepsAnOperatorOfAnotherView(t *testing.T) {
+	t.Chdir(t.TempDir())
+	script := func(best, pairs string) string {
+		return fmt.Sprintf(`create table orders with (connector = 'file', url = '*.csv', watch = '50ms');
+			create materialized view best as %s;
+			create materialized view pairs as %s;
+			create materialized view totals as select k, sum(v) s from orders group by k;`, best, pairs)
+	}
+	const ofOrders, ofTotals = "select max(v) from orders", "select sum(s), count(*) from totals"
+	const sums = "select sum(v) b, k::bigint a from orders group by k"
+	write(t, "1.csv", "k,v\n1,10\n")
+	play(t, script(ofOrders, "select s a, k::bigint b from totals"))
+	play(t, script(ofTotals, "select k::bigint b, sum(v) a from orders group by k"))
+	play(t, script(ofTotals, sums))
+	play(t, script(ofOrders, sums))
+	if err := os.Remove("1.csv"); err != nil { // no view can be built again
+		t.Fatal(err)
+	}
+	for i, want := range []string{"11", "12", "13"} {
+		write(t, fmt.Sprint(i+2, ".csv"), "k,v\n1,1\n")
+		play(t, script(ofOrders, sums))
+		expect(t, "pairs", "b", want)
+		expect(t, "totals", "s", want)
+	}
+}
