@@ -155,7 +155,8 @@ func TestTwoProcesses(t *testing.T) {
 	if first.ProcessState.ExitCode() != 1 {
 		t.Errorf("the replaced process exited with %d, want 1\n%s", first.ProcessState.ExitCode(), log.String())
 	}
-	mustContain(t, log.String(), "taken the job over")
+	// It learns of the takeover from its lease, or from a commit that was in flight.
+	mustContain(t, log.String(), "another process has taken")
 	j.exact(mustFlights(t, slice))
 	j.clean()
 }
