@@ -37,7 +37,7 @@ type fileGrant struct {
 
 // fileGrants has permissions by the place in a syntax tree that names the file. It does not matter
 // where the binder comes across that place, and no other text can refer to it.
-type fileGrants map[*parser.Span]fileGrant
+type fileGrants map[*parser.FileRef]fileGrant
 
 // ownerAccess has all permissions of the process.
 type ownerAccess struct {

@@ -163,8 +163,8 @@ func (s *snapshot) oidOf(schema, name string) uint32 {
 }
 
 // File implements binder.Catalog.
-func (s *snapshot) File(name binder.FileName) (*algebra.Table, error) {
-	grant, granted := s.files[name.At]
+func (s *snapshot) File(ref *parser.FileRef) (*algebra.Table, error) {
+	grant, granted := s.files[ref]
 	if !granted {
 		return nil, errNamesFile()
 	}

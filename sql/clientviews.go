@@ -316,25 +316,23 @@ func (x *execution) followedViews(ctx context.Context, job storedJob) (follows s
 	if x.db.opt.Job != "" {
 		return "", nil
 	}
-	err := parser.Walk(x.Tree, func(node parser.Statement, _ int) error {
-		for _, name := range binder.TableNames(node) {
-			if len(name) < 2 {
-				continue
-			}
-			other, view := name[len(name)-2].Normalized(), name[len(name)-1].Normalized()
-			isOwn := other == job.manifest.Job || other == "public" || isMirrored(job.plan, other, view)
-			if isOwn || !x.grants.Allows(other, view) {
-				continue
-			}
-			if _, exists, err := x.jobs.Views(ctx, other); err != nil {
-				return err
-			} else if exists {
-				follows = plan.WithFollowed(follows, other, view)
-			}
+	for _, table := range parser.NodesOf[*parser.TableRef](x.Tree) {
+		name := table.Name
+		if len(name) < 2 {
+			continue
 		}
-		return nil
-	})
-	return follows, err
+		other, view := name[len(name)-2].Normalized(), name[len(name)-1].Normalized()
+		isOwn := other == job.manifest.Job || other == "public" || isMirrored(job.plan, other, view)
+		if isOwn || !x.grants.Allows(other, view) {
+			continue
+		}
+		if _, exists, err := x.jobs.Views(ctx, other); err != nil {
+			return "", err
+		} else if exists {
+			follows = plan.WithFollowed(follows, other, view)
+		}
+	}
+	return follows, nil
 }
 
 // isMirrored reports whether a job takes a schema for one of its mirrors, or a name for a table of one.

@@ -8,7 +8,6 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/internal/remotefile"
-	"github.com/sabot-stream/sabot/internal/sql/binder"
 	"github.com/sabot-stream/sabot/internal/sql/declared"
 	"github.com/sabot-stream/sabot/internal/sql/parser"
 	"github.com/sabot-stream/sabot/view"
@@ -95,12 +94,12 @@ func (x *execution) admit() error {
 		return err
 	}
 	x.scope.types.Resolve(x.Tree)
-	for _, name := range binder.FileNames(x.Tree) {
-		grant, err := x.access.grant(name.URL)
+	for _, ref := range parser.NodesOf[*parser.FileRef](x.Tree) {
+		grant, err := x.access.grant(ref.URL)
 		if err != nil {
-			return x.at(name.At, err)
+			return x.at(ref, err)
 		}
-		x.files[name.At] = grant
+		x.files[ref] = grant
 	}
 	return x.checkVariables()
 }
@@ -123,9 +122,6 @@ func (x *execution) checkVariables() error {
 	return parser.Walk(query, func(node parser.Statement, _ int) error {
 		l, ok := node.(*parser.Literal)
 		if !ok || !declared.HasVariables(l) {
-			return nil
-		}
-		if _, namesFile := x.files[l.Pos()]; namesFile {
 			return nil
 		}
 		return x.at(l.Pos(), problem(sqlstate.Unsupported, "outside of a job, ${NAME} is expanded only in the names of "+

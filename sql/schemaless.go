@@ -27,7 +27,8 @@ func (s Statement) schemaless() (names []string, members map[string]map[string]b
 			}
 			others = slices.Concat([]parser.Expr{n.Where, n.Having, n.Qualify}, n.GroupBy, n.DistinctOn)
 		case *parser.TableFunction:
-			add(&parser.Call{Name: n.Name, Args: n.Args}, n.Alias.Name.Name)
+			values := slices.DeleteFunc(slices.Clone(n.Args), parser.IsRelation)
+			add(&parser.Call{Name: n.Name, Args: values}, n.Alias.Name.Name)
 		case *parser.MatchRecognize:
 			for _, item := range slices.Concat(n.Measures, n.Define) {
 				add(item.Expr, item.Alias.Name)

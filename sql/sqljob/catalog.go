@@ -45,6 +45,9 @@ func (c catalog) Relation(name []parser.Ident) (binder.Entry, error) {
 	if err != nil {
 		return binder.Entry{}, err
 	}
+	if err := c.checkMayRead(r); err != nil {
+		return binder.Entry{}, err
+	}
 	return c.entryOf(r)
 }
 
@@ -84,7 +87,7 @@ func (c catalog) entryOf(r *relation) (_ binder.Entry, err error) {
 	case r.stream != nil:
 		c.tables[key], err = c.streamTable(r)
 	default:
-		if r.inserts == nil && !r.takesLateRows {
+		if !r.isDestination() {
 			err = r.table.CheckReadOnly()
 		}
 		if err == nil {
@@ -134,8 +137,11 @@ func (c catalog) lookup(name []parser.Ident) (*relation, error) {
 }
 
 // File implements binder.Catalog.
-func (c catalog) File(file binder.FileName) (_ *algebra.Table, err error) {
-	url := file.URL
+func (c catalog) File(file *parser.FileRef) (*algebra.Table, error) {
+	url, err := c.script.grants.urlOf(file)
+	if err != nil {
+		return nil, err
+	}
 	r := c.binding[len(c.binding)-1]
 	t, err := declared.File(c.script.connectors, r.text, parser.Span{Start: r.offset}, url, nil)
 	if err != nil {
@@ -336,10 +342,10 @@ func (m mentionRecorder) Relation(name []parser.Ident) (binder.Entry, error) {
 }
 
 // File implements binder.Catalog.
-func (m mentionRecorder) File(file binder.FileName) (*algebra.Table, error) {
+func (m mentionRecorder) File(file *parser.FileRef) (*algebra.Table, error) {
 	t, err := m.catalog.File(file)
 	m.q.resolved = append(m.q.resolved, t)
-	if err == nil && m.q.spells(*file.At, "'") { // the URL itself may come from a parameter
+	if err == nil && m.q.spells(file.Span, "'") { // the URL itself may come from a parameter
 		m.q.mentions = append(m.q.mentions, mention{table: t})
 	}
 	return t, err

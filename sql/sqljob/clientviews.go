@@ -17,14 +17,13 @@ import (
 	"github.com/sabot-stream/sabot/internal/clock"
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/planner"
-	"github.com/sabot-stream/sabot/internal/sql/binder"
 	"github.com/sabot-stream/sabot/internal/sql/declared"
 	"github.com/sabot-stream/sabot/internal/sql/parser"
 	"github.com/sabot-stream/sabot/internal/sql/settings"
 )
 
 // A start adds the statements of clients to the script of its outline. They belong to one compilation, not to the
-// Script, and are built after all other results. Their text is untrusted: it names no file, its ${NAME} stays as it
+// Script, and are built after all other results. Their text is untrusted: it has no grants, its ${NAME} stays as it
 // is, and its mistakes become planner.ClientErrors, so that the start can do without the statement.
 
 // These limits apply to each client view. The job stands still while it is compiled.
@@ -143,16 +142,6 @@ func (c *compiler) declareClientStatement(src *source) error {
 }
 
 func (c *compiler) declareClientView(r *relation, view *parser.CreateView) (err error) {
-	denied := func(at int, what string) error {
-		return &parser.Error{Source: r.text, Offset: at, State: sqlstate.InsufficientPrivilege,
-			Message: "permission denied: " + what}
-	}
-	if files := binder.FileNames(view); len(files) > 0 {
-		return denied(files[0].At.Start, "a client cannot name files. Declare a table for them in the job's script")
-	}
-	if tables := binder.LateTables(view); len(tables) > 0 {
-		return denied(tables[0].Start, "a client cannot write late rows to a table")
-	}
 	if zone := r.client.Client.Zone; zone != "" {
 		var session settings.Values
 		if err := session.Set("timezone", zone); err != nil {

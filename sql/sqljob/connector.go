@@ -8,7 +8,6 @@ import (
 	"github.com/sabot-stream/sabot/internal/arrow/schemacodec"
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/sql/algebra"
-	"github.com/sabot-stream/sabot/internal/sql/binder"
 	"github.com/sabot-stream/sabot/internal/sql/declared"
 	"github.com/sabot-stream/sabot/internal/sql/parser"
 	"github.com/sabot-stream/sabot/internal/worker/pack"
@@ -71,8 +70,8 @@ func (s *Script) tableOf(r plan.TableName) (*declared.Table, error) {
 	case r.View != "":
 		return declared.JobView(s.connectors, "", parser.Span{}, r.Job, r.View)
 	case r.File != "":
-		if i := slices.IndexFunc(s.files, func(url string) bool { return plan.Hash(url) == r.File }); i >= 0 {
-			return declared.File(s.connectors, "", parser.Span{}, s.files[i], nil)
+		if url, ok := s.grants.urlWithHash(r.File); ok {
+			return declared.File(s.connectors, "", parser.Span{}, url, nil)
 		}
 	default:
 		if i := slices.IndexFunc(s.relations, func(other *relation) bool { return other.name == r.Table }); i >= 0 {
@@ -82,13 +81,6 @@ func (s *Script) tableOf(r plan.TableName) (*declared.Table, error) {
 	return nil, nil
 }
 
-// noteFiles records the files that a statement may read.
-func (s *Script) noteFiles(statement parser.Statement) {
-	for _, file := range binder.FileNames(statement) {
-		s.files = append(s.files, file.URL)
-	}
-}
-
 // sourceOf decodes the source of the table to which a reference leads.
 func (s *Script) sourceOf(t *declared.Table, r plan.TableName) (*declared.Source, error) {
 	source, err := t.Source()
@@ -96,8 +88,8 @@ func (s *Script) sourceOf(t *declared.Table, r plan.TableName) (*declared.Source
 		return source, err
 	}
 	name := r.Job + "." + r.View
-	if i := slices.IndexFunc(s.files, func(url string) bool { return plan.Hash(url) == r.File }); i >= 0 {
-		name = s.files[i]
+	if url, ok := s.grants.urlWithHash(r.File); ok {
+		name = url
 	}
 	source.Input = s.fakes.Undeclared(name, source.Input)
 	return source, nil

@@ -7,7 +7,6 @@ import (
 
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/planner"
-	"github.com/sabot-stream/sabot/internal/sql/binder"
 	"github.com/sabot-stream/sabot/internal/sql/declared"
 	"github.com/sabot-stream/sabot/internal/sql/parser"
 )
@@ -17,8 +16,9 @@ import (
 func (s *Script) publishLateRows(src *source, statements []parser.Statement) {
 	tables := map[string]parser.Ident{}
 	for _, statement := range statements {
-		for _, id := range binder.LateTables(statement) {
-			tables[id.Normalized()] = id
+		for _, ref := range parser.NodesOf[*parser.SinkRef](statement) {
+			tables[ref.Normalized()] = ref.Ident
+			s.grants.sinks = append(s.grants.sinks, ref)
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(tables)) {

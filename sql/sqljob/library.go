@@ -66,4 +66,4 @@ var errNoTables = errors.New("only in a SQL job can a function read a table")
 func (withoutTables) Relation([]parser.Ident) (binder.Entry, error) {
 	return binder.Entry{}, errNoTables
 }
-func (withoutTables) File(binder.FileName) (*algebra.Table, error) { return nil, errNoTables }
+func (withoutTables) File(*parser.FileRef) (*algebra.Table, error) { return nil, errNoTables }

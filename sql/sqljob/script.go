@@ -64,8 +64,8 @@ type Script struct {
 	named      map[string]*relation // the same by name
 	streams    []*outline.Stream    // of Table
 	mirrors    []string             // their names
-	files      []string             // the URLs that its queries name
-	fakes      declared.Fakes       // nil except in a test
+	grants     grants
+	fakes      declared.Fakes // nil except in a test
 	types      parser.UserTypes
 	functions  declared.Functions
 
@@ -109,6 +109,9 @@ type relation struct {
 
 func (r *relation) isMaterialized() bool { return r.view != nil && r.view.Materialized }
 
+// isDestination reports whether the job writes to a table.
+func (r *relation) isDestination() bool { return r.inserts != nil || r.takesLateRows }
+
 // sharesJoins reports whether the result may use arrangements and delta joins, whose results are changelogs, and
 // whose rows no TTL may remove.
 func (r *relation) sharesJoins() bool { return r.mayStartOver && !r.mustAppend && r.ttl() == 0 }
@@ -141,7 +144,7 @@ func (s *Script) Query(name, query string) *sabot.Stream {
 	if len(statements) == 1 {
 		if q, ok := statements[0].(*parser.Query); ok {
 			s.types.Resolve(q)
-			s.noteFiles(q)
+			s.grants.addFiles(q)
 			r.view = &parser.CreateView{Query: q}
 		}
 	}
@@ -220,11 +223,11 @@ func (s *Script) add(src *source, statements []parser.Statement) (count int) {
 	options := &declared.Options{Source: src.text, Connectors: s.connectors}
 	given := options.Tree(0, nil)
 	texts := storedText(src.text)
+	s.grants.addFiles(statements...)
 	for _, inserts := range []bool{false, true} {
 		for i, statement := range statements {
 			text := strings.TrimSpace(texts[i].Text)
 			s.types.Resolve(statement) // a type must be created before its use
-			s.noteFiles(statement)
 			var err error
 			if insert, ok := statement.(*parser.Insert); ok != inserts {
 				continue

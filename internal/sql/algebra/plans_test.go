@@ -96,7 +96,7 @@ func (c catalog) Relation(name []parser.Ident) (binder.Entry, error) {
 	return binder.Entry{Table: table}, nil
 }
 
-func (catalog) File(name binder.FileName) (*algebra.Table, error) {
+func (catalog) File(name *parser.FileRef) (*algebra.Table, error) {
 	return nil, fmt.Errorf("there is no file %q", name.URL)
 }
 

@@ -28,15 +28,15 @@ import (
 type Catalog interface {
 	// Relation returns a table or a view.
 	Relation(name []parser.Ident) (Entry, error)
-	// File returns the rows of a path, URL or glob.
-	File(name FileName) (*algebra.Table, error)
+	// File returns the rows of a path, URL or glob. The identity of the node tells the catalog whose
+	// text has named the file; see ADR 193.
+	File(ref *parser.FileRef) (*algebra.Table, error)
 }
 
-// FileName is a path, URL or glob at one place in a syntax tree. The same URL at another place is
-// another FileName, so a catalog can tell whose text has named a file.
-type FileName struct {
-	At  *parser.Span
-	URL string
+// SinkCatalog is a Catalog whose queries can write to tables.
+type SinkCatalog interface {
+	// UseSink returns an error unless the text that contains ref may write to that table.
+	UseSink(ref *parser.SinkRef) error
 }
 
 // Entry is a relation of a catalog. Either Table or View is set.

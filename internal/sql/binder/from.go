@@ -35,7 +35,9 @@ func (b *Binder) from(f parser.From, outer, lateral *scope) source {
 		}
 		return b.tableRef(f, outer)
 	case *parser.FileRef:
-		return b.file(FileName{f.Pos(), f.URL}, f.Alias)
+		t, err := b.env.Catalog.File(f)
+		b.check(f, sqlstate.UndefinedTable, err)
+		return b.scan(t, t.Name, f.Alias)
 	case *parser.DerivedTable:
 		if f.Lateral {
 			outer = lateral
@@ -64,41 +66,6 @@ func (b *Binder) from(f parser.From, outer, lateral *scope) source {
 		return b.matchRecognize(f, outer, lateral)
 	}
 	return b.join(f.(*parser.Join), outer, lateral)
-}
-
-func (b *Binder) file(name FileName, alias parser.Alias) source {
-	t, err := b.env.Catalog.File(name)
-	b.check(name.At, sqlstate.UndefinedTable, err)
-	return b.scan(t, t.Name, alias)
-}
-
-// FileNames returns all that the binder may pass to Catalog.File for the text of a statement.
-func FileNames(tree parser.Statement) (names []FileName) {
-	add := func(data parser.Expr) {
-		if l, ok := data.(*parser.Literal); ok {
-			names = append(names, FileName{l.Pos(), l.Text})
-		}
-	}
-	_ = parser.Walk(tree, func(node parser.Statement, _ int) error { // the visitor never fails
-		switch n := node.(type) {
-		case *parser.FileRef:
-			names = append(names, FileName{n.Pos(), n.URL})
-		case *parser.TableFunction:
-			if timeWindows[n.Name].kind == "" && n.Name != gapFillFunction && !n.TakesTable {
-				break
-			}
-			if len(n.Args) > 0 {
-				add(n.Args[0])
-			}
-			for _, a := range n.Named {
-				if a.Alias.Normalized() == "data" {
-					add(a.Expr)
-				}
-			}
-		}
-		return nil
-	})
-	return names
 }
 
 func (b *Binder) derived(r Relation, name string, alias parser.Alias) source {
@@ -334,43 +301,6 @@ func (b *Binder) using(j *parser.Join, left, right, both *scope) (on parser.Expr
 	return on, computed
 }
 
-// tableNamed returns the table that an argument of a function names.
-func tableNamed(name *parser.Name) *parser.TableRef {
-	ref := &parser.TableRef{Span: name.Span}
-	for _, part := range name.Parts {
-		ref.Name = append(ref.Name, parser.Ident{Span: name.Span, Identifier: part})
-	}
-	return ref
-}
-
-// TableNames returns the names of the relations that a node itself may read.
-func TableNames(node parser.Statement) (names [][]parser.Ident) {
-	switch n := node.(type) {
-	case *parser.TableRef:
-		return append(names, n.Name)
-	case *parser.TableFunction:
-		return tableArguments(n.Args, n.Named)
-	}
-	return nil
-}
-
-// tableArguments returns the names among the arguments of a table function; see tableArgument.
-func tableArguments(args []parser.Expr, named []parser.SelectItem) (names [][]parser.Ident) {
-	args = slices.Clone(args)
-	for _, item := range named {
-		args = append(args, item.Expr)
-	}
-	for _, arg := range args {
-		switch a := arg.(type) {
-		case *parser.Name:
-			names = append(names, tableNamed(a).Name)
-		case *parser.Call:
-			names = append(names, tableArguments(a.Args, a.Named)...)
-		}
-	}
-	return names
-}
-
 // windowFunction binds tumble, hop, cumulate or session in FROM.
 func (b *Binder) windowFunction(f *parser.TableFunction, outer *scope) source {
 	args, partition := b.windowArguments(f)
@@ -387,18 +317,10 @@ func (b *Binder) windowFunction(f *parser.TableFunction, outer *scope) source {
 }
 
 // tableArgument binds the first argument of a function that reads a table.
-func (b *Binder) tableArgument(f *parser.TableFunction, table parser.Expr, outer *scope) (in source) {
-	switch t := table.(type) {
-	case *parser.Name:
-		in = b.from(tableNamed(t), outer, outer)
-	case *parser.Call:
-		in = b.from(&parser.TableFunction{Span: t.Span, Name: t.Name, Args: t.Args, Named: t.Named}, outer, outer)
-	case *parser.Subquery:
-		in = b.from(&parser.DerivedTable{Span: t.Span, Query: t.Query}, outer, outer)
-	case *parser.Literal:
-		in = b.file(FileName{t.Pos(), t.Text}, parser.Alias{})
-	default:
-		b.fail(t, sqlstate.SyntaxError, "the first argument of %s must be a table, a file or a subquery", f.Name)
+func (b *Binder) tableArgument(f *parser.TableFunction, table parser.Expr, outer *scope) source {
+	if !parser.IsRelation(table) {
+		b.fail(table, sqlstate.SyntaxError, "the first argument of %s must be a table, a file or a subquery, as in "+
+			"%[1]s(TABLE events ...)", f.Name)
 	}
-	return in
+	return b.from(table, outer, outer)
 }

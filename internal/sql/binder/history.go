@@ -33,14 +33,14 @@ func (b *Binder) history(at node, t *algebra.Table, kind plan.HistoryKind) *alge
 
 // changes binds changes(t) in FROM.
 func (b *Binder) changes(f *parser.TableFunction) source {
-	var name *parser.Name
+	var name *parser.TableRef
 	if len(f.Args) == 1 && f.Named == nil && !f.Ordinality {
-		name, _ = f.Args[0].(*parser.Name)
+		name, _ = f.Args[0].(*parser.TableRef)
 	}
 	if name == nil {
 		b.fail(f, sqlstate.UndefinedFunction, "changes takes the name of a table, as in changes(orders)")
 	}
-	parts := tableNamed(name).Name
+	parts := name.Name
 	entry, err := b.env.Catalog.Relation(parts)
 	b.check(name, sqlstate.UndefinedTable, err)
 	if entry.Table == nil {

@@ -104,36 +104,16 @@ func (k *block) setWindowOption(w *algebra.TimeWindow, name string, tree parser.
 }
 
 func (k *block) lateOutput(tree parser.Expr, columns []Output) (out algebra.LateOutput) {
-	table, ok := lateTable(tree)
+	table, ok := tree.(*parser.SinkRef)
 	if !ok {
 		k.fail(tree, sqlstate.SyntaxError, "late takes the name of a table, as in late => too_late")
+	}
+	if catalog, ok := k.env.Catalog.(SinkCatalog); ok { // a session has no late rows
+		k.check(table, sqlstate.InsufficientPrivilege, catalog.UseSink(table))
 	}
 	out.Table = table.Normalized()
 	for _, c := range columns {
 		out.Columns = append(out.Columns, plan.Col(c.Column).As(c.Name))
 	}
 	return out
-}
-
-func lateTable(tree parser.Expr) (table parser.Ident, ok bool) {
-	name, ok := tree.(*parser.Name)
-	if !ok || len(name.Parts) != 1 {
-		return table, false
-	}
-	return parser.Ident{Span: name.Span, Identifier: name.Parts[0]}, true
-}
-
-// LateTables returns the tables to which the windows of a statement send their late rows.
-func LateTables(tree parser.Statement) (tables []parser.Ident) {
-	_ = parser.Walk(tree, func(node parser.Statement, _ int) error { // the visitor never fails
-		if f, ok := node.(*parser.TableFunction); ok && timeWindows[f.Name].kind != "" {
-			for _, a := range f.Named {
-				if table, ok := lateTable(a.Expr); ok && a.Alias.Normalized() == "late" {
-					tables = append(tables, table)
-				}
-			}
-		}
-		return nil
-	})
-	return tables
 }

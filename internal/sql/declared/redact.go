@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/sabot-stream/sabot/internal/base/secret"
-	"github.com/sabot-stream/sabot/internal/sql/binder"
 	"github.com/sabot-stream/sabot/internal/sql/parser"
 )
 
@@ -45,9 +44,9 @@ func Redact(source string, statements []parser.Statement, outline parser.Outline
 		case *parser.Set:
 			settings = append(settings, s)
 		}
-		for _, file := range binder.FileNames(statement) {
+		for _, file := range parser.NodesOf[*parser.FileRef](statement) {
 			// The span of a file includes its alias.
-			i := slices.IndexFunc(outline.Strings, func(s parser.Span) bool { return s.Start >= file.At.Start })
+			i := slices.IndexFunc(outline.Strings, func(s parser.Span) bool { return s.Start >= file.Start })
 			if clean := r.value("", file.URL, false); clean != file.URL {
 				r.edits = append(r.edits, edit{outline.Strings[i], quote(clean)})
 			}

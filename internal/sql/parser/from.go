@@ -135,7 +135,7 @@ func (p *parser) functionAlias(f *TableFunction) {
 func (p *parser) tableFunction() *TableFunction {
 	f := &TableFunction{Name: strings.ToLower(p.identifier().Name)}
 	p.expect("(")
-	f.TakesTable = p.sees("table")
+	takesTable := p.sees("table")
 	p.until(")", func() {
 		if p.peek(1).key == "=>" {
 			name := p.ident()
@@ -148,11 +148,73 @@ func (p *parser) tableFunction() *TableFunction {
 			name := Ident{Span: p.peek(0).Span}
 			name.Name = clause
 			if p.take(clause, "by") {
-				f.Named, f.TakesTable = append(f.Named, SelectItem{p.primary(), name}), true
+				f.Named = append(f.Named, SelectItem{p.primary(), name})
+				takesTable = true
 			}
 		}
 	})
+	if takesTable || isBuiltInOverTable(f) {
+		convertTableArguments(f)
+	}
 	return f
+}
+
+// isBuiltInOverTable reports whether a call reads a table even without the word TABLE.
+func isBuiltInOverTable(f *TableFunction) bool {
+	switch f.Name {
+	case "tumble", "hop", "cumulate", "session", "gap_fill":
+		return true
+	case "changes": // with other arguments, it may be a function of the user
+		if len(f.Args) == 1 {
+			_, isName := f.Args[0].(*Name)
+			return isName
+		}
+	}
+	return false
+}
+
+// convertTableArguments replaces the arguments that denote relations, which have been parsed as
+// expressions. A table or a file thus has the same node type wherever a statement names it.
+func convertTableArguments(f *TableFunction) {
+	if len(f.Args) > 0 {
+		f.Args[0] = asFrom(f.Args[0])
+	}
+	for i, a := range f.Named {
+		switch a.Alias.Normalized() {
+		case "data":
+			f.Named[i].Expr = asFrom(a.Expr)
+		case "late":
+			if name, ok := a.Expr.(*Name); ok && len(name.Parts) == 1 {
+				f.Named[i].Expr = &SinkRef{Ident{Span: name.Span, Identifier: name.Parts[0]}}
+			}
+		}
+	}
+}
+
+// asFrom returns the item of FROM that an expression denotes. It returns any other expression
+// unchanged, and the binder then reports it.
+func asFrom(e Expr) From {
+	switch e := e.(type) {
+	case *Name:
+		table := &TableRef{Span: e.Span}
+		for _, part := range e.Parts {
+			table.Name = append(table.Name, Ident{Span: e.Span, Identifier: part})
+		}
+		return table
+	case *Literal:
+		if e.Kind == StringLiteral {
+			return &FileRef{Span: e.Span, URL: e.Text}
+		}
+	case *Subquery:
+		return &DerivedTable{Span: e.Span, Query: e.Query}
+	case *Call:
+		f := &TableFunction{Span: e.Span, Name: e.Name, Args: e.Args, Named: e.Named}
+		if isBuiltInOverTable(f) {
+			convertTableArguments(f)
+		}
+		return f
+	}
+	return e
 }
 
 func (p *parser) tableArgument() Expr {

@@ -88,6 +88,8 @@ func (l *Lowering) node(tree Expr) plan.Expr {
 		return l.conditional(n)
 	case *Call:
 		return l.call(n)
+	case *TableRef, *FileRef, *SinkRef, *DerivedTable, *TableFunction: // as in unnest(TABLE t)
+		l.check(n, errors.New("expected a value here, not a table"))
 	}
 	return l.operation(tree.(*Operation))
 }

@@ -95,6 +95,9 @@ type FileRef struct {
 	Alias Alias
 }
 
+// SinkRef names a table that a query writes, as in late => too_late.
+type SinkRef struct{ Ident }
+
 // DerivedTable is a subquery in FROM.
 type DerivedTable struct {
 	Span
@@ -104,15 +107,24 @@ type DerivedTable struct {
 }
 
 // TableFunction is a call in FROM. Flink's TABLE(f(TABLE t, DESCRIPTOR(c))) is read as f(t, c).
+// If the function reads a table, that argument is a From.
 type TableFunction struct {
 	Span
 	Name       string // in lower case
 	Args       []Expr
 	Named      []SelectItem // arguments of the form name => value
-	TakesTable bool         // the first argument follows the word TABLE, or has PARTITION BY or ORDER BY
 	Ordinality bool
 	Alias      Alias
 	Row        *TypeName // the struct that the alias defines, as in r(a int, b text); may be nil
+}
+
+// IsRelation reports whether an argument of a TableFunction is a relation instead of a value.
+func IsRelation(argument Expr) bool {
+	switch argument.(type) {
+	case *TableRef, *FileRef, *DerivedTable, *TableFunction:
+		return true
+	}
+	return false
 }
 
 // RowsFrom is ROWS FROM with several functions. These have neither an alias nor an ordinality.

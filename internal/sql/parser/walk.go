@@ -39,6 +39,17 @@ func Walk(s Statement, visit func(node Statement, depth int) error) error {
 	return nil
 }
 
+// NodesOf returns the nodes of a statement that have the type T, parents first.
+func NodesOf[T Statement](s Statement) (nodes []T) {
+	_ = Walk(s, func(node Statement, _ int) error { // the visitor never fails
+		if n, ok := node.(T); ok {
+			nodes = append(nodes, n)
+		}
+		return nil
+	})
+	return nodes
+}
+
 // Height returns the number of nodes on the longest path from a statement to a leaf.
 func Height(s Statement) (height int) {
 	_ = Walk(s, func(_ Statement, depth int) error { // the visitor never fails
