@@ -165,6 +165,50 @@ func checkEdits(t *testing.T, seed uint64, specOf func([]plan.Agg) plan.Spec) {
 	optest.Same(t, fmt.Sprint("seed ", seed), g.results(), results)
 }
 
+// With NullIfPartial, an added aggregate is null in exactly the windows that have earlier rows, even if
+// these are compacted with later rows, or their session merges with a later one.
+func TestAddedAggregatesAreNullInOpenWindows(t *testing.T) {
+	for _, w := range []plan.WindowSpec{
+		{Kind: plan.HoppingWindow, Size: 20 * time.Microsecond, Slide: 10 * time.Microsecond},
+		{Kind: plan.SessionWindow, Gap: 5 * time.Microsecond},
+		{Kind: plan.CountWindow, Rows: 1 << 20},
+	} {
+		t.Run(string(w.Kind), func(t *testing.T) {
+			for seed := range optest.Seeds(10) {
+				checkOpenWindows(t, seed, w)
+			}
+		})
+	}
+}
+
+func checkOpenWindows(t *testing.T, seed uint64, w plan.WindowSpec) {
+	r := rand.New(rand.NewPCG(seed, 3))
+	g := &editRig{RowGenerator: optest.NewRowGenerator(t, r), t: t}
+	in := operator.RowType{Timed: true,
+		Columns: arrow.NewSchema(append(g.Feed.Schema.Fields(), arrow.Field{Name: "edits", Type: types.Int64}), nil)}
+	g.input, g.disk = optest.NewFeed(t, in.Columns, 0), optest.NewDisk(t, g.Feed.KeyFields())
+	w.Aggs = []plan.Agg{{Func: plan.MinAgg, Column: "edits", Name: "first"}}
+	g.node, g.kind = bound(t, w, in)
+	g.Open()
+	g.Step("")
+	g.Mark()
+	g.disk.Freeze(base.NoTime)()
+
+	g.edits++
+	w.Aggs = append(w.Aggs, plan.Agg{Func: plan.MinAgg, Column: "edits", Name: "added", State: "e1", NullIfPartial: true})
+	g.node, g.kind = bound(t, w, in)
+	optest.NewHistory(r, g.disk, g).Run(fmt.Sprint("seed ", seed), 12)
+	results := g.results()
+	if len(results) == 0 {
+		t.Fatal("there are no results")
+	}
+	for _, row := range results {
+		if !strings.Contains(row, " 0 <nil>]") && !strings.Contains(row, " 1 1]") {
+			t.Errorf("seed %d: got %s, want null exactly if the window has rows from before the edit", seed, row)
+		}
+	}
+}
+
 // checkStateView shows the committed rows of a table, as a query from outside the job does.
 func checkStateView(t *testing.T, g *editRig, table *pb.Table) {
 	view, err := g.kind.View(g.node.Spec, table)

@@ -3,11 +3,21 @@ package segment
 import (
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/types"
 )
+
+// markerPrefix begins the name of a MarkerField. Compaction knows only the names and types of columns.
+const markerPrefix = ":predates "
+
+// MarkerField returns an int64 column that tells the rows which were stored before the table gained
+// it from all later rows: Project fills it with 1, and a new row starts with 0.
+func MarkerField(name string) arrow.Field {
+	return arrow.Field{Name: markerPrefix + name, Type: types.Int64}
+}
 
 // Project implements schema evolution: it converts rows from schema have to schema want, matching
 // columns by name. It fills missing nullable columns with nulls, whose values are zero, and drops extra
@@ -20,6 +30,8 @@ func Project(rows *Rows, have, want Schema) (*Rows, error) {
 	for i, w := range want {
 		k := slices.IndexFunc(have, func(f arrow.Field) bool { return f.Name == w.Name })
 		switch {
+		case k < 0 && strings.HasPrefix(w.Name, markerPrefix) && w.Type.ID() == arrow.INT64:
+			out.Cols[i].Ints = slices.Repeat([]int64{1}, rows.Len())
 		case k < 0 && !w.Nullable:
 			return nil, fmt.Errorf("column %q (%s) is missing and cannot be null", w.Name, w.Type)
 		case k < 0:

@@ -34,6 +34,7 @@ type List struct {
 	overflowing []overflowing // nil unless its result can, although it accepts all rows
 	lists       []bool        // see function.list
 	offsets     []int         // index of the first accumulator
+	markers     []int         // index of its segment.MarkerField; -1 without plan.Agg.NullIfPartial
 	filterOf    []*filter     // nil if the aggregate receives all rows
 }
 
@@ -94,7 +95,17 @@ func (g *List) add(k int, ctx Context) error {
 		field.Name = accumulatorPrefix(g.names[k]) + field.Name
 		g.Schema = append(g.Schema, field)
 	}
+	g.markers = append(g.markers, -1)
+	if g.specs[k].NullIfPartial {
+		g.markers[k] = len(g.Schema)
+		g.Schema = append(g.Schema, segment.MarkerField(g.names[k]))
+	}
 	return nil
+}
+
+// isUnknown reports whether a slot had rows before an edit added aggregate k.
+func (g *List) isUnknown(k int, cols []objstate.Column, slot uint32) bool {
+	return g.markers[k] >= 0 && cols[g.markers[k]].Ints[slot] != 0
 }
 
 // deduplicatorFor returns the deduplicator of the set of aggregate k, creating it if necessary.
@@ -282,7 +293,17 @@ func (g *List) Emit(cols []objstate.Column, slots []uint32, out *batch.Builder, 
 		if g.Store != nil && g.lists[k] {
 			g.Store.ReserveCopies(&acc[0], slots, listCopies)
 		}
-		emitAll(a, acc, slots, out, col+k)
+		if g.markers[k] < 0 {
+			emitAll(a, acc, slots, out, col+k)
+			continue
+		}
+		for _, slot := range slots {
+			if g.isUnknown(k, cols, slot) {
+				out.AppendNull(col + k)
+			} else {
+				a.emit(acc, slot, out, col+k)
+			}
+		}
 	}
 }
 

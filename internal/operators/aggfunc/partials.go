@@ -100,6 +100,11 @@ func (g *List) MergeSlots(cols []objstate.Column, i, j uint32, row int32) string
 		return column
 	}
 	g.MergeUnchecked(cols, []uint32{i}, cols, []int32{int32(j)})
+	for k, marker := range g.markers { // only stored slots have it set, so the other merges ignore it
+		if g.isUnknown(k, cols, j) {
+			cols[marker].Ints[i] = 1
+		}
+	}
 	return ""
 }
 

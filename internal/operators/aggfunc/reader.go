@@ -24,8 +24,9 @@ import (
 type Reader struct {
 	Fields []arrow.Field // the result columns
 
-	mu   sync.Mutex // the aggregates have scratch buffers
-	aggs []storedAggregate
+	mu      sync.Mutex // the aggregates have scratch buffers
+	aggs    []storedAggregate
+	markers []int // as in List, but among the stored columns
 }
 
 // storedAggregate connects an aggregate to its columns in a stored table.
@@ -44,6 +45,7 @@ func NewReader(t *operator.StoredTable, specs []plan.Agg) (*Reader, error) {
 		if r.Fields[i], err = r.aggs[i].open(t, accumulatorPrefix(names[i]), spec); err != nil {
 			return nil, fmt.Errorf("read aggregate %q of table %q: %w", spec.Name, t.Name, err)
 		}
+		r.markers = append(r.markers, t.ColumnIndex(segment.MarkerField(names[i]).Name))
 	}
 	return r, nil
 }
@@ -62,7 +64,7 @@ func (s *storedAggregate) open(t *operator.StoredTable, prefix string, spec plan
 	if first < 0 {
 		return arrow.Field{}, missing
 	}
-	field := arrow.Field{Name: spec.Name, Type: types.Int64, Nullable: !spec.Counts()}
+	field := arrow.Field{Name: spec.Name, Type: types.Int64, Nullable: !spec.Counts() || spec.NullIfPartial}
 	args, err := storedArguments(t.Columns[first].Aggregate)
 	if err != nil {
 		return field, err
@@ -120,6 +122,10 @@ func (r *Reader) Show(b *batch.Builder, col int, rows *segment.Rows, i int) erro
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for k, a := range r.aggs {
+		if marker := r.markers[k]; marker >= 0 && rows.Cols[marker].Ints[i] != 0 {
+			b.AppendNull(col + k)
+			continue
+		}
 		a.load(rows, i)
 		if a.hasMovedValues() {
 			return base.WithKind(base.Invalid, fmt.Errorf("aggregate %q has too many values in an open window to be "+

@@ -34,6 +34,19 @@ func Lookup(name string) (Signature, bool) {
 	return Signature{}, false
 }
 
+// FinishesList reports whether a scalar function computes some aggregate from array_agg.
+func FinishesList(scalar string) bool {
+	if scalar == "array_to_string" { // SQL's string_agg, which has filtered out the nulls
+		return true
+	}
+	for _, f := range functions {
+		if f.ofList != "" && f.ofList == scalar {
+			return true
+		}
+	}
+	return false
+}
+
 // Names returns the sorted names that Lookup finds.
 func Names() (names []string) {
 	for id, f := range functions {

@@ -23,7 +23,7 @@ func (g *List) index(name string) int {
 // Sortable reports whether name is an aggregate that SortKeys supports.
 func (g *List) Sortable(name string) bool {
 	k := g.index(name)
-	return k >= 0 && implement[sortable](g.aggs[k])
+	return k >= 0 && !g.specs[k].NullIfPartial && implement[sortable](g.aggs[k])
 }
 
 // SortKeys returns a normalized key for the named aggregate's result in each slot. Smaller keys

@@ -24,7 +24,7 @@ func ResultFields(aggs []plan.Agg, rows operator.RowType) (fields []arrow.Field,
 			continue
 		}
 		reads = append(reads, a.Columns()...)
-		fields = append(fields, arrow.Field{Name: a.Name, Type: t, Nullable: !a.Counts()})
+		fields = append(fields, arrow.Field{Name: a.Name, Type: t, Nullable: !a.Counts() || a.NullIfPartial})
 	}
 	return fields, reads, errors.Join(bad...)
 }
