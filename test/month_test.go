@@ -109,10 +109,10 @@ func (m *month) expect(orders []order) []order {
 		total := m.totals[key]
 		total.Orders++
 		total.Total += o.Amount
-		// The test deploys only at noon, so the afternoon's release emits the day's results.
-		total.Largest = max(total.Largest, o.Amount)
-		if !m.release.largest {
-			total.Largest = 0
+		// The added aggregate is null in a window that has orders from before its release.
+		hasEarlierOrders := total.Orders > 1 && total.Largest == 0
+		if m.release.largest && !hasEarlierOrders {
+			total.Largest = max(total.Largest, o.Amount)
 		}
 		if m.release.archive {
 			m.archived = append(m.archived, o)

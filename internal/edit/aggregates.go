@@ -12,7 +12,8 @@ import (
 )
 
 // Accumulators are stored under names that never change; see plan.Agg.State. An aggregate that an edit
-// adds gets a name that no stored row has, and so reads as empty.
+// adds gets a name that no stored row has, and so reads as empty. It is null in the windows that
+// were open; see plan.Agg.NullIfPartial.
 
 // hasAccumulators reports whether a node stores its aggregates. For an over, see keepsRunningResults.
 func hasAccumulators(n *plan.Node) bool { return n.Aggregate != nil || n.Window != nil }
@@ -43,7 +44,7 @@ func callOf(n *plan.Node, a plan.Agg) plan.Expr {
 // continues.
 type aggregateMatch struct {
 	from      []int // by aggregate: the index of the stored aggregate, or -1
-	isInexact bool  // the argument of some aggregate is computed differently now
+	isInexact bool  // the argument of some aggregate has the same formula, but stems from other rows
 }
 
 func (m aggregateMatch) addsAny() bool { return slices.Contains(m.from, -1) }
@@ -65,10 +66,10 @@ func (c *comparison) matchAggregates(n, s *plan.Node) aggregateMatch {
 	sameDigest := func(k, i int) bool { return c.next.accumulator(n, k) == c.stored.accumulator(s, i) }
 	pair(func(k, i int) bool { return sameName(k, i) && sameDigest(k, i) })
 	pair(sameDigest)
-	// A changed projection upstream applies to new rows, and does not reset the aggregate.
-	m.isInexact = pair(func(k, i int) bool {
-		return sameName(k, i) && sameJSON(callOf(n, n.Aggs()[k]), callOf(s, s.Aggs()[i]))
-	})
+	// A changed filter upstream applies to new rows, and does not reset the aggregate.
+	sameFormula := func(k, i int) bool { return c.formulas.next.accumulator(n, k) == c.formulas.stored.accumulator(s, i) }
+	keepsName := pair(func(k, i int) bool { return sameName(k, i) && sameFormula(k, i) })
+	m.isInexact = pair(sameFormula) || keepsName
 	return m
 }
 
@@ -80,7 +81,7 @@ func (c *comparison) whyNotAggregates(n, s *plan.Node, m aggregateMatch) string 
 	case c.next.input(n, 0).Changelog:
 		return "a new aggregate would get retractions of rows that it has not counted"
 	case len(s.Aggs()) > 0 && slices.Max(m.from) < 0:
-		return "none of its aggregates continues"
+		return "none of its aggregates is computed as before"
 	}
 	return ""
 }
@@ -119,16 +120,22 @@ func (c *comparison) nameAccumulators(node, s *plan.Node, m aggregateMatch) {
 	isSameList := len(m.from) == len(s.Aggs()) && !m.addsAny() && slices.IsSorted(m.from)
 	for k, i := range m.from {
 		a := &node.Aggs()[k]
-		switch {
-		case i < 0:
-			a.State, a.Partial = fmt.Sprintf("e%d-%d-%d", c.manifest.Term, c.manifest.Epoch, k), true
-		case isSameList: // the default names still apply, if they did
-			a.State, a.Partial = s.Aggs()[i].State, s.Aggs()[i].Partial
-		default:
-			a.State, a.Partial = s.StateOf(i), s.Aggs()[i].Partial
+		if i < 0 {
+			a.State = fmt.Sprintf("e%d-%d-%d", c.manifest.Term, c.manifest.Epoch, k)
+			a.Partial, a.NullIfPartial = true, hasWindows(node)
+			continue
+		}
+		was := s.Aggs()[i]
+		a.Partial, a.NullIfPartial = was.Partial, was.NullIfPartial
+		a.State = s.StateOf(i)
+		if isSameList { // the default names still apply, if they did
+			a.State = was.State
 		}
 	}
 }
+
+// hasWindows reports whether the groups of an aggregation close.
+func hasWindows(n *plan.Node) bool { return n.Window != nil || n.ClosesAt != "" }
 
 // isPartial reports whether a column of a node is an aggregate that lacks earlier rows.
 func isPartial(n *plan.Node, column string) bool {

@@ -23,6 +23,8 @@ type comparison struct {
 	bound        *planner.Graph                   // the next plan
 	typed        []*planner.Node                  // its nodes
 
+	heirs map[*plan.Node]*plan.Node // by stored node; see tuning.go
+
 	storedRows    map[string]int64        // an upper bound, by table
 	storedSources map[digest][]*plan.Node // twins, the oldest first
 	nextSources   map[digest][]*plan.Node
@@ -70,6 +72,9 @@ func compare(manifest *pb.Manifest, storedPlan *plan.Plan, next *planner.Graph, 
 	}}
 	c.stored, c.next = options.with(stored, ofStored), options.with(written, ofNext)
 	c.unrebuilt = options.with(written, ofNext)
+	c.heirs = findHeirs(options.with(stored, ofStored), options.with(written, ofNext))
+	c.stored.tunedAs = tuningNames(stored, written, c.heirs)
+	c.next.tunedAs, c.unrebuilt.tunedAs = c.stored.tunedAs, c.stored.tunedAs
 	options.ignoresRows, options.isCommonTable = true, commonTables(stored, written)
 	c.formulas.stored, c.formulas.next = options.with(stored, ofStored), options.with(written, ofNext)
 	options.ignoresSides = true

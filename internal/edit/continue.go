@@ -259,6 +259,9 @@ func (f *follower) whyNot(n, s *plan.Node, isSame bool) string {
 		if why := f.whyNotKey(f.next.input(n, i), f.stored.input(s, i)); why != "" && n.GroupsByKey() {
 			return why
 		}
+		if why := f.whyNotValues(n, s, i); why != "" {
+			return why
+		}
 	}
 	if hasAccumulators(n) && f.countsBranchesApart(s) {
 		return "it counts the branches of a set operation apart, and these have changed"

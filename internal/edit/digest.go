@@ -3,14 +3,12 @@ package edit
 import (
 	"crypto/sha256"
 	"encoding/json"
-	"maps"
 	"slices"
 	"strings"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/types"
-	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/expr/kernel"
 	"github.com/sabot-stream/sabot/internal/plan"
 )
@@ -22,6 +20,8 @@ import (
 // input. Two columns with equal digests have equal values if the digests of their rows are equal, too.
 //
 // No other equivalences are recognized. Missing one costs a needless build, never a wrong view.
+//
+// Every field of a node counts, unless TestDigestsCoverAllFields lists it with a reason.
 //
 // Digests are not stored. Both plans get them from the same code, so a change of this file affects no
 // existing job.
@@ -54,11 +54,13 @@ type digester struct {
 	// isUnique reports whether the rows of a node must differ from every digest of another plan. It
 	// may be nil.
 	isUnique func(*plan.Node) bool
+	// tunedAs identifies the nodes for which isTunable holds; see tuning.go. It may be nil.
+	tunedAs map[*plan.Node]string
 	// fromState makes the state of a node stand for its append-only input. Equal digests then mean that
 	// one plan can retract the rows that the other has emitted.
 	fromState bool
 	// ignoresRows makes the digest of a column cover only its formula, and not the tables and conditions that
-	// determine its rows. Equal digests then mean that two plans compute a key in the same way.
+	// determine its rows. Equal digests then mean that two plans compute a value in the same way.
 	ignoresRows bool
 	// ignoresSides also omits the joins that a column has passed, so that reordering joins does not change it.
 	ignoresSides bool
@@ -137,6 +139,9 @@ func (d *digester) relation(n *plan.Node) relation {
 	if conditions := d.conditions(n); conditions != nil {
 		r.conditions = slices.Concat(r.conditions, conditions)
 	}
+	if name, ok := d.tunedAs[n]; ok {
+		r.operator = digestOf([]string{"tuned as", name}, r.operator)
+	}
 	if d.isUnique != nil && d.isUnique(n) {
 		r.operator = digestOf([]string{"unique", n.Name}, r.operator)
 	}
@@ -164,14 +169,8 @@ func tableOf(source *plan.Node) string {
 
 // conditions returns the predicates that a row must satisfy to pass a node.
 func (d *digester) conditions(n *plan.Node) (all []digest) {
-	if n.Filter != nil {
-		for todo := []plan.Expr{*n.Filter}; len(todo) > 0; todo = todo[1:] {
-			if todo[0].Op == plan.OpAnd {
-				todo = append(todo, todo[0].Args...)
-			} else {
-				all = append(all, d.expression(n, todo[0]))
-			}
-		}
+	for _, e := range conjuncts(n.Filter) {
+		all = append(all, d.expression(n, e))
 	}
 	if n.Others != nil && n.Others.Results && n.Changelog { // an expression that fails is null
 		return all
@@ -186,6 +185,21 @@ func (d *digester) conditions(n *plan.Node) (all []digest) {
 	for _, a := range n.Aggs() {
 		if a.Filter != nil && !d.hides(n, 0) && d.mayFail(n, *a.Filter) {
 			all = append(all, digestOf("succeeds", d.expression(n, *a.Filter)))
+		}
+	}
+	return all
+}
+
+// conjuncts splits a condition, which may be nil, at each AND.
+func conjuncts(condition *plan.Expr) (all []plan.Expr) {
+	if condition == nil {
+		return nil
+	}
+	for todo := []plan.Expr{*condition}; len(todo) > 0; todo = todo[1:] {
+		if todo[0].Op == plan.OpAnd {
+			todo = append(todo, todo[0].Args...)
+		} else {
+			all = append(all, todo[0])
 		}
 	}
 	return all
@@ -295,7 +309,7 @@ func (d *digester) options(n *plan.Node) (_ *plan.Node, operands []digest) {
 func rowOptions(n *plan.Node) *plan.Node {
 	n, _ = plan.NewNode(n).Editable()
 	n.Carry, n.Inexact = nil, false
-	if n.KeysReturn { // the state is valid for a TTL of any length
+	if n.KeysReturn { // see tuning.go
 		n.TTL = 0
 	}
 	switch {
@@ -316,11 +330,12 @@ func rowOptions(n *plan.Node) *plan.Node {
 	case n.Lookup != nil: // a change of its table never affects earlier rows
 		n.Lookup.Names, n.Lookup.Select = [2]string{}, nil
 		n.Lookup.Columns, n.Lookup.Version = nil, ""
-	case n.Time != nil: // the other options tune watermarks
+	case n.Time != nil: // the other options tune watermarks; see tuning.go
 		e, _ := n.Time.EventTime()
 		n.Time = &plan.TimeSpec{TimeExpr: &e}
 	case n.Process != nil && n.Process.Call != nil: // see matchCall for the rest
-		call := &plan.ProcessCall{Columns: n.Process.Call.Columns, SortsBy: n.Process.Call.SortsBy}
+		call := &plan.ProcessCall{Columns: n.Process.Call.Columns, SortsBy: n.Process.Call.SortsBy,
+			LocalTime: n.Process.Call.LocalTime}
 		n.Process = &plan.ProcessSpec{InTimeOrder: n.Process.InTimeOrder, Call: call}
 	case n.Process != nil:
 		byName := func(a, b plan.StateDecl) int { return strings.Compare(a.Name, b.Name) }
@@ -328,227 +343,4 @@ func rowOptions(n *plan.Node) *plan.Node {
 		n.Process = &plan.ProcessSpec{State: state, InTimeOrder: n.Process.InTimeOrder}
 	}
 	return n
-}
-
-// column identifies an output column of a node.
-func (d *digester) column(n *plan.Node, name string) digest {
-	id := nodeColumn{n, name}
-	if _, ok := d.columns[id]; !ok {
-		d.columns[id] = d.deriveColumn(n, name)
-	}
-	return d.columns[id]
-}
-
-func (d *digester) deriveColumn(n *plan.Node, name string) digest {
-	if name == connectors.OpColumn { // either the source or a later step provides it
-		return digestOf(name)
-	}
-	for _, e := range selectionOf(n) {
-		if e.Name == name || (e.Name == "" && strings.HasSuffix("."+e.Column, "."+name)) {
-			return d.expression(n, e)
-		}
-	}
-	for k, a := range n.Aggs() {
-		if a.Name == name {
-			result := plan.Agg{Quantile: a.Quantile, N: a.N, Exact: a.Exact}
-			return digestOf(result, d.producer(n), d.accumulator(n, k))
-		}
-	}
-	switch {
-	case n.Source != nil && d.ignoresRows:
-		return digestOf([]string{name})
-	case n.Source != nil:
-		return digestOf([]string{tableOf(n), name, d.typeClass(n, name)})
-	case n.Kind == plan.KindUnion && d.ignoresRows:
-		return d.formulaOfUnion(n, name)
-	case n.Kind == plan.KindUnion:
-		var columns []digest
-		for _, in := range d.branches(n) {
-			columns = append(columns, d.column(in, name))
-		}
-		return digestOf(n.Kind, columns...)
-	case n.Delta != nil && (name == plan.CauseColumn || name == plan.CarriedColumn):
-		return digestOf(name)
-	case n.Kind == plan.KindDeltaJoin: // its own columns are in its selection
-		return d.column(d.input(n, 1), name)
-	case n.Kind == plan.KindLateRows:
-		return d.column(d.input(d.input(n, 0), 0), name)
-	case runsCode(n): // a filter passes the column on, and any other function computes it
-		return digestOf(name, d.producer(n), d.operand(n, name))
-	case n.Arrival != nil && n.Arrival.Time == name:
-		return digestOf("processing time", d.producer(n))
-	case n.Arrival != nil && n.Arrival.Position == name:
-		return digestOf([]any{"position", n.Arrival.Reversed}, d.producer(n))
-	case n.Top != nil && n.Top.Rank == name:
-		return digestOf("rank", d.producer(n))
-	case addsColumn(n, name), aggregates(n) && !slices.Contains(d.key(n), name):
-		return digestOf(name, d.producer(n))
-	}
-	return d.operand(n, name)
-}
-
-// formulaOfUnion identifies the distinct formulas of a column among the branches of a union. It omits the branches
-// over tables that an edit adds or removes, since these do not change how the other branches compute the column.
-func (d *digester) formulaOfUnion(n *plan.Node, name string) digest {
-	var formulas []digest
-	var differs, hasLiteral, hasTag bool
-	for _, in := range d.branches(n) {
-		own := d.column(in, name)
-		differs = differs || own != d.column(d.input(n, 0), name)
-		hasLiteral = hasLiteral || d.isLiteral[own]
-		hasTag = hasTag || d.isTag[own]
-		if slices.ContainsFunc(slices.Collect(maps.Keys(d.tablesOf(in))), d.isCommonTable) {
-			formulas = append(formulas, own)
-		}
-	}
-	slices.Sort(formulas)
-	formulas = slices.Compact(formulas)
-	formula := digestOf(n.Kind, formulas...)
-	if len(formulas) == 1 {
-		formula = formulas[0]
-	}
-	if hasTag || (differs && hasLiteral) {
-		d.isTag[formula] = true
-	}
-	return formula
-}
-
-// producer identifies the operator that computes a column of n.
-func (d *digester) producer(n *plan.Node) digest {
-	if d.ignoresRows {
-		return digestOf(n.Kind)
-	}
-	return d.relation(n).operator
-}
-
-func aggregates(n *plan.Node) bool { return n.Aggregate != nil || n.Window != nil || n.Match != nil }
-
-// addsColumn reports whether the options of n name a column that it computes.
-func addsColumn(n *plan.Node, name string) bool {
-	if n.Call != nil {
-		return n.Call.Column == name
-	}
-	if n.Unnest != nil {
-		isElement := func(e plan.Expr) bool { return e.Name == name }
-		return n.Unnest.Position == name || slices.ContainsFunc(n.Unnest.Lists, isElement)
-	}
-	return n.Changes != nil && n.Changes.Op == name
-}
-
-// typeClass returns a string that changes if a source would read other values for a column. Integers
-// keep their values in another width, nested columns may gain fields, and enums may gain labels.
-func (d *digester) typeClass(source *plan.Node, column string) string {
-	i := source.ColumnIndex(column)
-	if i < 0 {
-		return ""
-	}
-	name := source.Columns[i].Type
-	switch t := types.Named(name); {
-	case t == nil:
-		return name
-	case types.IsInteger(t):
-		return "integer"
-	case types.Contains(t, types.IsEnum) && d.isRetyped(source):
-		return name
-	case types.IsNested(t):
-		return "nested"
-	case types.IsEnum(t):
-		return "enum"
-	}
-	return name
-}
-
-// accumulator identifies the state of aggregate k of n, given the rows that it has seen.
-func (d *digester) accumulator(n *plan.Node, k int) digest {
-	if n.Over == nil && d.hides(n, 0) {
-		return digestOf(n.StateOf(k))
-	}
-	a := n.Aggs()[k]
-	call := d.expression(n, callOf(n, a))
-	if a.Func == plan.CustomAgg { // a plan lacks the code, so the names stand for it
-		return digestOf([]string{writtenName(n), a.Name}, call)
-	}
-	return call
-}
-
-// expression identifies an expression over the input of n.
-func (d *digester) expression(n *plan.Node, e plan.Expr) digest {
-	if e.Op == plan.OpCol {
-		return d.operand(n, e.Column)
-	}
-	var operands []digest
-	for _, arg := range e.Args {
-		operands = append(operands, d.expression(n, arg))
-	}
-	e.Args, e.Name = nil, ""
-	result := digestOf(e, operands...)
-	if !d.ignoresRows {
-		return result
-	}
-	d.isLiteral[result] = true
-	for _, operand := range operands {
-		d.isLiteral[result] = d.isLiteral[result] && d.isLiteral[operand]
-		d.isTag[result] = d.isTag[result] || d.isTag[operand]
-	}
-	return result
-}
-
-// operand identifies a column of the input of n.
-func (d *digester) operand(n *plan.Node, name string) digest {
-	if d.isMergedKey(n, name) {
-		return digestOf("using", d.operand(n, n.Join.Names[0]+"."+name), d.operand(n, n.Join.Names[1]+"."+name))
-	}
-	side, name := d.resolve(n, name)
-	if side < 0 || name == "" {
-		return digestOf(name)
-	}
-	if d.hides(n, side) {
-		if i := slices.Index(d.key(d.input(n, side)), name); i >= 0 { // a stored key has no names
-			return digestOf([]any{n.Name, side, i})
-		}
-		return digestOf([]any{n.Name, side, name})
-	}
-	column := d.column(d.input(n, side), name)
-	if n.Join != nil && !d.ignoresSides { // both sides may read the same source
-		return digestOf(side, column)
-	}
-	if n.Delta != nil && !d.ignoresSides {
-		return digestOf(n.Delta.Position, column)
-	}
-	return column
-}
-
-// isMergedKey reports whether a name is a key of both inputs of a join, and so has a value even if the first
-// input has no row.
-func (d *digester) isMergedKey(n *plan.Node, name string) bool {
-	if n.Join == nil || (n.Join.How != plan.RightJoin && n.Join.How != plan.FullJoin) {
-		return false
-	}
-	return slices.Contains(d.key(d.input(n, 0)), name) && slices.Contains(d.key(d.input(n, 1)), name)
-}
-
-// resolve returns the input and the column that a name in the options of n refers to. The input is
-// -1 for the columns of a lookup table, and for the bounds of a join's window.
-func (d *digester) resolve(n *plan.Node, name string) (side int, column string) {
-	var names [2]string
-	switch {
-	case n.Join != nil:
-		names = n.Join.Names
-	case n.Lookup != nil:
-		names = n.Lookup.Names
-	default:
-		return 0, name
-	}
-	for _, separator := range []string{".", "", "_"} {
-		for i := range n.Inputs {
-			column, ok := name, true
-			if separator != "" {
-				column, ok = strings.CutPrefix(name, names[i]+separator)
-			}
-			if ok && d.input(n, i).ColumnIndex(column) >= 0 {
-				return i, column
-			}
-		}
-	}
-	return -1, strings.TrimPrefix(name, names[1]+".")
 }

@@ -74,6 +74,16 @@ func (g *graph) skipSteps(n *plan.Node) *plan.Node {
 	return n
 }
 
+// matching returns the nodes that match, in the order of the plan.
+func (g *graph) matching(matches func(*plan.Node) bool) (found []*plan.Node) {
+	for _, n := range g.Nodes {
+		if matches(n) {
+			found = append(found, n)
+		}
+	}
+	return found
+}
+
 // upstream returns the matching nodes among n and the nodes upstream. The nearest come first.
 func (g *graph) upstream(n *plan.Node, matches func(*plan.Node) bool) (found []*plan.Node) {
 	g.WalkUpstream(n, func(x *plan.Node) bool {

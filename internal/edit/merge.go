@@ -247,7 +247,8 @@ func (m *merger) standFor(p *placed, n *plan.Node) {
 func forgetState(node *plan.Node) {
 	node.Inexact = false
 	for k := range node.Aggs() {
-		node.Aggs()[k].State, node.Aggs()[k].Partial = "", false
+		a := &node.Aggs()[k]
+		a.State, a.Partial, a.NullIfPartial = "", false, false
 	}
 	if node.Normalize != nil {
 		node.Normalize = new(*node.Normalize)

@@ -348,9 +348,7 @@ func (m *merger) extends(n, s *plan.Node) bool {
 // refresh gives a verbatim node the code of the next plan, and the options that do not affect its rows.
 func (m *merger) refresh(p *placed) {
 	s, node := p.stored, p.node
-	if n := m.next.named[writtenName(s)]; n != nil && n.KeysReturn && s.KeysReturn {
-		node.TTL = n.TTL
-	}
+	m.retune(node, s)
 	if n := m.next.named[writtenName(s)]; n != nil && plan.SameOptions(n, s) && !runsCode(s) {
 		node.Owner, node.At = n.Owner, n.At
 		m.standFor(p, n)
@@ -378,16 +376,6 @@ func (m *merger) refresh(p *placed) {
 	if s.Window != nil && s.Window.TimeZone != "" { // the rules of the zone may have changed
 		if windows, err := node.Window.Normalized(); err == nil { // binding reports an error
 			node.Window.ZoneRules = windows.ZoneRules
-		}
-	}
-	for _, n := range m.next.Nodes {
-		if s.Time == nil {
-			break
-		}
-		if n.Time != nil && m.sameRows(n, s) {
-			tuned := *n.Time
-			tuned.TimeCol, tuned.TimeExpr = s.Time.TimeCol, s.Time.TimeExpr
-			node.Time = &tuned
 		}
 	}
 }

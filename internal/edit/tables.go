@@ -72,7 +72,11 @@ func (r *reporter) noteOperator(n, s *plan.Node) {
 	default:
 		r.note(n, "", Kept, "")
 	}
-	if s != nil && hasAccumulators(n) && r.continuesIn[n] != nil && !r.plan.yieldsOnlyLateRows(n) {
+	if s == nil || r.continuesIn[n] == nil || r.plan.yieldsOnlyLateRows(n) {
+		return
+	}
+	r.noteMovedCondition(n, s)
+	if hasAccumulators(n) {
 		r.noteAggregates(n, s)
 	}
 }
@@ -94,18 +98,22 @@ func (r *reporter) noteAggregates(n, s *plan.Node) {
 	}
 	added, removed := only(n, s), only(s, n)
 	groups := r.plan.tables[n.Name][0]
-	for _, a := range added {
-		r.note(n, r.partOf(a), New, "it counts rows from %s on; existing %s lack their earlier rows", r.since(), groups.Label)
-	}
+	isReported := map[string]bool{}
 	for _, a := range removed {
 		// Without names, any aggregate that is added at the same time may be the new definition of this one.
 		hasNamesake := slices.ContainsFunc(added, func(other plan.Agg) bool { return other.Name == a.Name })
 		isRedefined := added != nil && (hasNamesake || !hasOwnName(n))
 		if isRedefined && r.storedRows[groups.Name] > 0 {
-			r.note(n, r.partOf(a), Dropped, "it has another definition, so it starts empty (up to %s)",
+			r.note(n, r.partOf(a), Dropped, "it has another definition, so its values are lost (up to %s)",
 				english.Plural(int(r.storedRows[groups.Name]), "row", ""))
+			isReported[r.partOf(a)] = true
 		} else {
 			r.note(n, r.partOf(a), Removed, "its values are discarded")
+		}
+	}
+	for k, a := range n.Aggs() {
+		if a.Partial && !isReported[r.partOf(a)] {
+			r.notePartial(n, s, k)
 		}
 	}
 }

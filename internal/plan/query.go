@@ -5,6 +5,7 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"fmt"
+	"time"
 )
 
 // Query is a compiled SQL statement: a materialized view, the INSERT statements of one table, or a stream that
@@ -26,6 +27,8 @@ type Query struct {
 
 	Rows    string   `json:"rows"` // identifies its rows before optimization; see algebra.Identity
 	Outputs []Output `json:"outputs"`
+	// TTL is its state_ttl, whose length Rows does not cover.
+	TTL time.Duration `json:"ttl,omitzero"`
 
 	// Root is the node that has the columns of Outputs. It is empty if an edit has replaced some of
 	// the nodes by stored nodes, in which case each start lowers the statement again.

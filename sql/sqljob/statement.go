@@ -104,6 +104,9 @@ func (c *compiler) findRenamed(r *relation) *result {
 		if !earlier.IsView || earlier.IsRecomputed || c.claimed[earlier] || (namesake != nil && namesake.isMaterialized()) {
 			continue
 		}
+		if earlier.TTL != r.ttl() { // the other view may have forgotten rows that this one must count
+			continue
+		}
 		if q, err := c.bind(r, earlier.Revision, nil); err == nil { // the caller reports an error
 			if kept := c.keep(earlier, q, role{}); kept != nil {
 				c.claimed[earlier] = true
@@ -133,6 +136,7 @@ func (c *compiler) record(q *result) *result {
 	for _, t := range q.resolved {
 		c.keepColumns(t)
 	}
+	q.TTL = q.ttl()
 	c.results = append(c.results, q)
 	return q
 }

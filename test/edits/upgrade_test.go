@@ -53,7 +53,7 @@ func allHours() []total { return totals(readings(all), byKey, time.Hour, time.Ti
 // readUntil returns the watermark at the time of the change.
 func readUntil() time.Time { return readings(all)[half-1].At }
 
-// If only stateless operators change, state and source positions are kept.
+// A window does not add the values of two formulas.
 func TestChangedMap(t *testing.T) {
 	defer goleak.VerifyNone(t)
 	r := newChangeRig(t, all)
@@ -67,12 +67,10 @@ func TestChangedMap(t *testing.T) {
 		})
 	}
 	r.until(half, build(1))
-	r.end(build(10))
-	seen := readings(all)
-	for i := half; i < all; i++ {
-		seen[i].V *= 10
-	}
-	published(r, "hours", totals(seen, byKey, time.Hour, time.Time{}, time.Time{}))
+	r.refused(build(10), startup.LossHelp,
+		`dropped: "hourly", windows: none of its aggregates is computed as before; it starts empty (up to N rows)`)
+	r.end(build(1))
+	published(r, "hours", allHours())
 }
 
 // A new operator sees only the rows read after the change. The others keep their state, even if
@@ -195,7 +193,7 @@ func TestChangedAggregates(t *testing.T) {
 	sum, most, n := sabot.Sum("v").As("sum"), sabot.Max("v").As("most"), sabot.Count().As("n")
 	r.until(half, build(sum, most))
 	r.refused(build(sum, n.As("most")), startup.LossHelp,
-		`dropped: "hourly", aggregate most: it has another definition, so it starts empty (up to N rows)`)
+		`dropped: "hourly", aggregate most: it has another definition, so its values are lost (up to N rows)`)
 	r.until(half+50, build(n, most, sum))
 	r.end(build(sabot.Sum("v").As("sum")))
 	published(r, "hours", allHours())

@@ -177,7 +177,7 @@ func TestAViewDoesNotStartFromInexactState(t *testing.T) {
 		{"sinks:", "  exact: {from: sums, select: [k, s]}\nsinks:", "v: {", "exact: {from: exact}, v: {"},
 	} {
 		editAll(w, edit)
-		if said := w.Expect("run --until-idle", 0); strings.Contains(said, "it is read again") {
+		if said := w.Expect("run --until-idle --allow-state-loss", 0); strings.Contains(said, "it is read again") {
 			t.Fatalf("the edit %q has caused a rebuild:\n%s", edit, said)
 		}
 	}
