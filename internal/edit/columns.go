@@ -90,8 +90,9 @@ func addsColumn(n *plan.Node, name string) bool {
 	return n.Changes != nil && n.Changes.Op == name
 }
 
-// typeClass returns a string that changes if a source would read other values for a column. Integers
-// keep their values in another width, nested columns may gain fields, and enums may gain labels.
+// typeClass returns a string that changes if a source would read other values for a column.
+// Integers keep their values in another width, nested columns may gain fields, and enums may gain
+// labels.
 func (d *digester) typeClass(source *plan.Node, column string) string {
 	i := source.ColumnIndex(column)
 	if i < 0 {
@@ -176,7 +177,7 @@ func (d *digester) operand(n *plan.Node, name string) digest {
 	return column
 }
 
-// lookedUpRow tells the lookups of a query apart, whose tables may have columns of the same name.
+// lookedUpRow distinguishes the lookups of a query, whose tables may have columns of the same name.
 func (d *digester) lookedUpRow(n *plan.Node) digest {
 	var operands []digest
 	for _, on := range n.Lookup.On {
@@ -189,8 +190,8 @@ func (d *digester) lookedUpRow(n *plan.Node) digest {
 	return digestOf(n.Lookup.Identity, operands...)
 }
 
-// isMergedKey reports whether a name is a key of both inputs of a join, and so has a value even if the first
-// input has no row.
+// isMergedKey reports whether a name is a key of both inputs of a join, and so has a value even if
+// the first input has no row.
 func (d *digester) isMergedKey(n *plan.Node, name string) bool {
 	if n.Join == nil || (n.Join.How != plan.RightJoin && n.Join.How != plan.FullJoin) {
 		return false

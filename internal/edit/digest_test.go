@@ -9,8 +9,8 @@ import (
 )
 
 // notInDigest gives the reason for each field of plan.Node that no digest covers. An entry for a
-// struct stands for all of its fields, so add one only if its reason will hold for future fields too.
-// An entry that begins with a dot applies to each spec that has such a field.
+// struct stands for all of its fields, so add one only if its reason will hold for future fields
+// too. An entry that begins with a dot applies to each spec that has such a field.
 var notInDigest = map[string][]string{
 	"names and positions are labels": {
 		"ID", "Inputs", "Name", "Owner", "Written", "At", "Filter.Name", "Join.Names", "Lookup.Names",
@@ -33,7 +33,9 @@ var notInDigest = map[string][]string{
 	"it counts only where an expression may fail; see digester.conditions": {"Others.Results"},
 	"it only defers the failure of a row to the node that uses the value":  {"Carry"},
 	"it counts unless TimeExpr overrides it":                               {"Time.TimeCol"},
-	"it marks state from which no view is built; see scan":                 {"Inexact", ".Aggs.Partial", ".Aggs.NullIfPartial"},
+	"it marks state from which no view is built; see scan": {
+		"Inexact", ".Aggs.Partial", ".Aggs.NullIfPartial",
+	},
 	"a result may tune it, so no other result gets the state; see tuning.go": {
 		"TTL", "Time.MaxDelay", "Time.MaxFuture", "Time.Idle", "Time.FollowsClock", "Time.Ordered",
 	},
@@ -162,8 +164,8 @@ func fill(v reflect.Value, enclosing map[reflect.Type]bool) {
 	}
 }
 
-// leavesOf returns the values in one field of a node, or in all if field is empty, by paths such
-// as Join.Within.Lower. An expression is a leaf, except for the filter, which stands for all others.
+// leavesOf returns the values in one field of a node, or in all if field is empty, by paths such as
+// Join.Within.Lower. An expression is a leaf, except for the filter, which stands for all others.
 func leavesOf(n *plan.Node, field string) map[string]reflect.Value {
 	leaves := map[string]reflect.Value{}
 	var visit func(path string, v reflect.Value)

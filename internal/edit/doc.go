@@ -24,11 +24,11 @@
 //     pairing.go. A node that continues under another definition is marked inexact, and rules 1 and 2
 //     never use it for a view. A node that cannot continue starts empty, which is a loss.
 //
-// A stateful node continues only if its stored state still means the same. Its kind, its window and the
-// formulas of its key and of all stored values must be unchanged; see formulas.go. The inputs of a join
-// must keep their tables and their roles, the branches of a set operation their rows, and a running total
-// its functions; see whyNot. State that continues may still yield rows of neither query, which is a loss;
-// see mixing.go.
+// A stateful node continues only if its stored state still means the same. Its kind, its window and
+// the formulas of its key and of all stored values must be unchanged; see formulas.go. The inputs
+// of a join must keep their tables and their roles, the branches of a set operation their rows, and
+// a running total its functions; see whyNot. State that continues may still yield rows of neither
+// query, which is a loss; see mixing.go.
 //
 // No result takes state that another result can tune, as with a TTL; see tuning.go.
 //

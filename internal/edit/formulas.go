@@ -43,7 +43,7 @@ func (c *comparison) storesInput(s *plan.Node, input int) bool {
 		return c.manifest.Held != nil
 	case s.Top != nil && s.Top.ByArrival && !s.Changelog: // it emits the first row at once, and stores its key
 		return false
-	case s.Process != nil && s.Process.Call == nil: // the Go program answers for what its handles mean
+	case s.Process != nil && s.Process.Call == nil: // only the Go code knows the meaning of its state
 		return s.Process.InTimeOrder
 	}
 	return true
@@ -79,15 +79,16 @@ func (d *digester) formulaOfOperator(n *plan.Node) digest {
 		return digestOf(n.Kind)
 	case n.Arrival != nil, n.Changes != nil: // their options only name the columns
 		return digestOf(n.Kind)
-	case runsCode(n) && n.FunctionID() == "": // a plan lacks Go code, and so cannot tell what it computes
+	case runsCode(n) && n.FunctionID() == "": // a plan does not contain Go code
 		return digestOf(n.Kind)
 	}
 	options, operands := d.options(n)
 	return digestOf(options, operands...)
 }
 
-// formulaOfUnion identifies the formulas of a column in the branches of a union. It omits the branches
-// over tables that an edit adds or removes, since these do not change how the other branches compute the column.
+// formulaOfUnion identifies the formulas of a column in the branches of a union. It omits the
+// branches over tables that an edit adds or removes, since these do not change how the other
+// branches compute the column.
 func (d *digester) formulaOfUnion(n *plan.Node, name string) digest {
 	var common []*plan.Node
 	var differs, hasLiteral, hasTag bool
@@ -117,7 +118,8 @@ func (d *digester) formulaOfUnion(n *plan.Node, name string) digest {
 }
 
 // formulaOfBranch ties the formula of a column to its branch, so that two branches cannot exchange
-// their formulas, such as n and -n. The tables identify the branch if they suffice, and otherwise its rows.
+// their formulas, such as n and -n. The tables identify the branch if they suffice, and otherwise
+// its rows.
 func (d *digester) formulaOfBranch(branch *plan.Node, all []*plan.Node, name string) digest {
 	own, tables := d.column(branch, name), d.tablesOf(branch)
 	formula := own

@@ -165,8 +165,8 @@ func checkEdits(t *testing.T, seed uint64, specOf func([]plan.Agg) plan.Spec) {
 	optest.Same(t, fmt.Sprint("seed ", seed), g.results(), results)
 }
 
-// With NullIfPartial, an added aggregate is null in exactly the windows that have earlier rows, even if
-// these are compacted with later rows, or their session merges with a later one.
+// With NullIfPartial, an added aggregate is null in exactly the windows that have earlier rows,
+// even if these are compacted with later rows, or their session merges with a later one.
 func TestAddedAggregatesAreNullInOpenWindows(t *testing.T) {
 	for _, w := range []plan.WindowSpec{
 		{Kind: plan.HoppingWindow, Size: 20 * time.Microsecond, Slide: 10 * time.Microsecond},

@@ -82,7 +82,8 @@ type Agg struct {
 	State string `json:"state,omitzero"`
 	// Partial is set if an edit has added the aggregate to existing groups, so that it lacks their earlier rows.
 	Partial bool `json:"partial,omitzero"`
-	// NullIfPartial makes the result null in those groups. It is set if they are windows, which later ones replace.
+	// NullIfPartial makes the result null in those groups. It is set only for windows, since other
+	// groups would stay null forever.
 	NullIfPartial bool `json:"null_if_partial,omitzero"`
 
 	// The job builder moves these to a projection, so plans never have them.

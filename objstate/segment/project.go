@@ -10,11 +10,12 @@ import (
 	"github.com/sabot-stream/sabot/arrow/types"
 )
 
-// markerPrefix begins the name of a MarkerField. Compaction knows only the names and types of columns.
+// markerPrefix begins the name of a MarkerField. Compaction knows only the names and types of
+// columns.
 const markerPrefix = ":predates "
 
-// MarkerField returns an int64 column that tells the rows which were stored before the table gained
-// it from all later rows: Project fills it with 1, and a new row starts with 0.
+// MarkerField returns an int64 column that distinguishes the rows that were stored before the table
+// gained it from all later rows: Project fills it with 1, and a new row starts with 0.
 func MarkerField(name string) arrow.Field {
 	return arrow.Field{Name: markerPrefix + name, Type: types.Int64}
 }

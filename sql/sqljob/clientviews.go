@@ -22,9 +22,10 @@ import (
 	"github.com/sabot-stream/sabot/internal/sql/settings"
 )
 
-// A start adds the statements of clients to the script of its outline. They belong to one compilation, not to the
-// Script, and are built after all other results. Their text is untrusted: it has no grants, its ${NAME} stays as it
-// is, and its mistakes become planner.ClientErrors, so that the start can do without the statement.
+// A start adds the statements of clients to the script of its outline. They belong to one
+// compilation, not to the Script, and are built after all other results. Their text is untrusted:
+// it has no grants, its ${NAME} stays as it is, and its mistakes become planner.ClientErrors, so
+// that the start can do without the statement.
 
 // These limits apply to each client view. The job stands still while it is compiled.
 const (

@@ -39,7 +39,8 @@ func TestClientsReadOnlyWhatTheScriptShows(t *testing.T) {
 	s.start()
 	c := s.connect("create:shop")
 	for _, from := range []string{
-		"FILE", "tumble(tumble(FILE, at, '1 hour'), at, '1 hour')", "gap_fill(tumble(data => FILE, size => '1 day'), at, '1 day')",
+		"FILE", "tumble(tumble(FILE, at, '1 hour'), at, '1 hour')",
+		"gap_fill(tumble(data => FILE, size => '1 day'), at, '1 day')",
 		"visits where case when exists (select 1 from FILE) then exists (select 1 / length(page) from shown) end",
 		"tumble(visits, '1 hour', late => late)", "tumble(tumble(visits, '1 hour', late => out), at, '1 hour')",
 		"out", "late", "shop.OUT", "changes(out)", "tumble(out, at, '1 hour')",
@@ -110,7 +111,8 @@ func randomStatement(random *rand.Rand) string {
 		"(with w as (select at, page from ? a) select at, page from tumble(w, at, '1 hour'))",
 		"(select a.at, a.page from visits, lateral (select at, page from ? b) a)",
 		"(select at, page from ? a union all select at, page from visits)",
-		"(select at, page from ? a match_recognize (order by at measures x.at as at, x.page as page pattern (x) define x as true))",
+		"(select at, page from ? a match_recognize (order by at measures x.at as at, x.page as page " +
+			"pattern (x) define x as true))",
 	}
 	from := leaves[random.IntN(len(leaves))]
 	for range 1 + random.IntN(3) {

@@ -19,9 +19,10 @@
 //
 // Accumulators are the leading columns of the operator's table, named after plan.StateNames, as in
 // "0.sum" and "0.n". An edit may add and remove aggregates: a column that a stored row lacks reads
-// as empty, and one that the list lacks is ignored. An aggregate that is added to windows also gets a
-// segment.MarkerField, which makes it null in the windows that had rows before. Sets, lists and sketches are Go values that are
-// serialized into a binary column at each snapshot. Group aggregations may also have value tables:
+// as empty, and one that the list lacks is ignored. An aggregate that is added to windows also gets
+// a segment.MarkerField, which makes it null in the windows that had rows before. Sets, lists and
+// sketches are Go values that are serialized into a binary column at each snapshot. Group
+// aggregations may also have value tables:
 //
 //	distinct values   key, value     ->  filter bits, or one row count per filter
 //	                  key, sequence  ->  a run of changes to a small integer set

@@ -28,8 +28,8 @@ import (
 type Catalog interface {
 	// Relation returns a table or a view.
 	Relation(name []parser.Ident) (Entry, error)
-	// File returns the rows of a path, URL or glob. The identity of the node tells the catalog whose
-	// text has named the file; see ADR 193.
+	// File returns the rows of a path, URL or glob. The identity of the node tells the catalog
+	// whose text has named the file; see ADR 193.
 	File(ref *parser.FileRef) (*algebra.Table, error)
 }
 
