@@ -27,12 +27,7 @@ func TestRecordedEdits(t *testing.T) {
 	for _, path := range paths {
 		name := strings.TrimSuffix(filepath.Base(path), ".txt")
 		files.Go(func() {
-			t.Run(name, func(t *testing.T) {
-				if name == "appending" || name == "changing" {
-					tier.Full(t) // these two files take half of the time
-				}
-				recordFile(t, path)
-			})
+			t.Run(name, func(t *testing.T) { recordFile(t, path) })
 		})
 	}
 	files.Wait()
