@@ -207,9 +207,15 @@ uv: .tools/uv/bin/uv ## install uv, which installs a job's requirements into its
 	python3 -m venv .tools/uv
 	.tools/uv/bin/pip install -q --disable-pip-version-check uv==$(UV_VERSION)
 
+# A release includes Go's standard library, so it needs the newest patch version. go.mod names only the oldest
+# version that works: a toolchain line there would make every user download a toolchain.
+RELEASE_GO = $(or $(shell $(GO) list -m -f '{{.Version}}' go@patch),\
+	$(error cannot look up Go's newest patch version; name one, as in RELEASE_GO=1.26.8))
+
 release: ## build the files of a release in bin/release; with PUSH=ghcr.io/sabot-stream/sabot also the image
 	@rm -rf bin/release
-	@cd deploy && $(GO) run ./cmd/release -output $(CURDIR)/bin/release $(if $(PUSH),-push $(PUSH))
+	@cd deploy && GOTOOLCHAIN=go$(RELEASE_GO) $(GO) run ./cmd/release -output $(CURDIR)/bin/release \
+		$(if $(PUSH),-push $(PUSH))
 
 bench: ## run the benchmarks of the hot loops, each next to a plain loop
 	$(GO) test -run '^$$' -bench . -benchtime 0.5s ./arrow/... ./internal/exchange/... ./objstate/... ./internal/operators/... ./timers/...

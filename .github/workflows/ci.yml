@@ -17,7 +17,8 @@ jobs:
       - uses: actions/checkout@v5
       - uses: actions/setup-go@v6
         with:
-          go-version-file: go.mod
+          go-version: 1.26.x
+          check-latest: true
           cache-dependency-path: "**/go.sum"
       # .ci/run installs MinIO, Kafka, DuckDB and the Python packages with these tools.
       - uses: actions/setup-java@v5
