@@ -12,7 +12,7 @@ export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath -tags=disable_grpc_module
 .PHONY: help install run flights ui routes live lakehouse test race lint fmt build bench bench-pebble bench-flink minio versitygw azurite kafka \
 	iceberg-catalog kinesis terraform providers moto duckdb tpch proto clean image release lambda lambda-local rie uv
 .PHONY: goflags flakes test-integration test-full test-all fuzz integration-tools full-tools postgres helm kubernetes sql-clients jdbc
-.PHONY: wheel python-packages python-tools recipes
+.PHONY: wheel python-packages python-tools recipes vulncheck
 .PHONY: iceberg-readers iceberg-writers postgres18 mysql mariadb
 .PHONY: bench-dbsp bench-python bench-report bench-programs bench-page page-libraries
 .PHONY: docs reference cluster cluster-burst cluster-kill cluster-scale cluster-status cluster-down
@@ -167,6 +167,9 @@ lint: ## run gofmt, the rules for conditions, go vet and staticcheck
 	$(STATICCHECK) ./...
 	cd deploy && $(STATICCHECK) ./...
 	cd test/page && $(STATICCHECK) ./...
+
+vulncheck: ## report known vulnerabilities in the code that Sabot calls; needs access to vuln.go.dev
+	$(GO) run golang.org/x/vuln/cmd/govulncheck@v1.11.0 ./...
 
 fmt: ## format the code
 	gofmt -w .

@@ -1,4 +1,4 @@
-# Runs the unit and integration tiers, and lint, on every push and pull request.
+# Runs .ci/run and govulncheck on every push and pull request.
 name: ci
 on:
   push:
@@ -40,3 +40,13 @@ jobs:
       - run: .ci/run
         env:
           SABOT_POSTGRES: /usr/lib/postgresql/15/bin
+  vulncheck:
+    runs-on: ubuntu-latest
+    timeout-minutes: 20
+    steps:
+      - uses: actions/checkout@v5
+      - uses: actions/setup-go@v6
+        with:
+          go-version: 1.26.x
+          check-latest: true
+      - run: make vulncheck

@@ -1,4 +1,4 @@
-# Runs the full test tier and looks for flaky tests every night, on request, and before a release.
+# Runs the full test tier and govulncheck, and looks for flaky tests: every night, on request, and before a release.
 name: nightly
 on:
   schedule:
@@ -33,3 +33,13 @@ jobs:
           go-version: 1.26.x
           check-latest: true
       - run: make flakes
+  vulncheck:
+    runs-on: ubuntu-latest
+    timeout-minutes: 20
+    steps:
+      - uses: actions/checkout@v5
+      - uses: actions/setup-go@v6
+        with:
+          go-version: 1.26.x
+          check-latest: true
+      - run: make vulncheck
