@@ -11,7 +11,7 @@ export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath -tags=disable_grpc_module
 
 .PHONY: help install run flights ui routes live lakehouse test race lint fmt build bench bench-pebble bench-flink minio versitygw azurite kafka \
 	iceberg-catalog kinesis terraform providers moto duckdb tpch proto clean image release lambda lambda-local rie uv
-.PHONY: goflags flakes test-race test-integration test-full test-all fuzz integration-tools full-tools postgres helm kubernetes sql-clients jdbc
+.PHONY: goflags flakes test-work test-race test-integration test-full test-all fuzz integration-tools full-tools postgres helm kubernetes sql-clients jdbc
 .PHONY: wheel python-packages python-tools recipes vulncheck
 .PHONY: iceberg-readers iceberg-writers postgres18 mysql mariadb
 .PHONY: bench-dbsp bench-python bench-report bench-programs bench-page page-libraries
@@ -76,6 +76,9 @@ test: ## run the unit tier, which needs only Go
 	@packages=$$($(SELECT) unit) && SABOT_TIER=unit $(TEST) $(OVERLAP) $(SLOWEST) $$packages
 	@echo "That was the engine, SQL and the file connector. make test-integration adds lint, the other connectors,"
 	@echo "the programs, the examples in the docs and long random histories. CONTRIBUTING.md describes all tiers."
+
+test-work: ## compare the work of fixed jobs with its recorded counts; ARGS=-update records them
+	SABOT_TIER=full $(TEST) ./test/work $(ARGS)
 
 RACE_PACKAGES = ^\./(objstate|objstore|internal/(objstore|coord|control|worker|node))(/|$$)
 

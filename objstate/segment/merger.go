@@ -3,6 +3,8 @@ package segment
 import (
 	"bytes"
 	"slices"
+
+	"github.com/sabot-stream/sabot/internal/base/workcount"
 )
 
 // Merger is the one merge routine of the state: reads, checkpoints and compactions all use it. It
@@ -93,7 +95,11 @@ func (m *Merger) Current() []Position { return m.positions[m.newer:] }
 // tend to be smaller, so this order moves the fewest positions.
 func (m *Merger) EndInput() {
 	both, newer := m.positions, m.newer
-	if newer > 0 && newer < len(both) {
+	if newer == len(both) {
+		return
+	}
+	workcount.MergedRows.Add(len(both))
+	if newer > 0 {
 		out := slices.Grow(m.spare[:0], len(both))
 		i, j := 0, newer
 		for i < newer && j < len(both) {
