@@ -14,7 +14,7 @@ export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath -tags=disable_grpc_module
 .PHONY: goflags flakes test-work test-race test-integration test-full test-all fuzz integration-tools full-tools postgres helm kubernetes sql-clients jdbc
 .PHONY: wheel python-packages python-tools recipes vulncheck
 .PHONY: iceberg-readers iceberg-writers postgres18 mysql mariadb
-.PHONY: bench-dbsp bench-python bench-report bench-programs bench-page page-libraries
+.PHONY: bench-compare bench-dbsp bench-python bench-report bench-programs bench-page page-libraries
 .PHONY: docs reference cluster cluster-burst cluster-kill cluster-scale cluster-status cluster-down
 
 help: ## list the targets
@@ -231,6 +231,19 @@ release: ## build the files of a release in bin/release; with PUSH=ghcr.io/sabot
 
 bench: ## run the benchmarks of the hot loops, each next to a plain loop
 	$(GO) test -run '^$$' -bench . -benchtime 0.5s ./arrow/... ./internal/exchange/... ./objstate/... ./internal/operators/... ./timers/...
+
+BASE_COMMIT = $(or $(shell git rev-parse -q --verify '$(BASE)^{commit}'),$(error BASE must name a commit, as in BASE=main))
+
+bench-compare: ## run Nexmark on a commit and on the work tree in turn: make bench-compare BASE=main QUERIES=q4,q19 EVENTS=5M
+	@$(MAKE) -s bin/base/$(BASE_COMMIT)
+	$(GO) build -o bin/ ./bench/cmd/sabot-bench
+	bin/sabot-bench nexmark --base bin/base/$(BASE_COMMIT) $(if $(QUERIES),--queries $(QUERIES)) $(if $(EVENTS),--events $(EVENTS)) $(ARGS)
+
+# The sabot-bench of a commit, built with the same toolchain and flags as that of the work tree.
+bin/base/%:
+	@echo "Building sabot-bench at $*."
+	tree=$$(mktemp -d) && trap 'rm -rf "$$tree"' EXIT && git archive $* | tar -x -C "$$tree" && \
+		$(GO) build -C "$$tree" -o $(CURDIR)/$@ ./bench/cmd/sabot-bench
 
 bench-pebble: ## compare state access with Pebble: make bench-pebble ARGS="--quick --only read"
 	cd bench/pebble && $(GO) run . $(ARGS)

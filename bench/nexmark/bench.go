@@ -34,6 +34,8 @@ type Options struct {
 	Check      bool          `help:"Check the results against a reference implementation, which needs several GB of memory for 10M events (default: true)." default:"true" negatable:""`
 	Profile    string        `name:"cpuprofile" help:"Folder for CPU profiles, one for each query." placeholder:"FOLDER"`
 	SQL        bool          `name:"sql" help:"Compare the CPU time of each query in SQL with its version in Go."`
+	Base       string        `help:"Compare with this other build of sabot-bench, without checking the results. With --sql, both run the queries in SQL." placeholder:"PATH"`
+	Pairs      int           `help:"Number of alternating pairs of runs for --base and --sql (default ${default})." default:"3" placeholder:"N"`
 	JSON       bool          `help:"Print one JSON object per query."`
 
 	Program []string  `kong:"-"` // command that calls RunMeasured with its last argument
@@ -67,6 +69,9 @@ func Bench(ctx context.Context, o Options) (err error) {
 		if events, err = Input(ctx, cmp.Or(o.Dir, work), o.Events); err != nil {
 			return err
 		}
+	}
+	if o.Base != "" {
+		return o.compareBuilds(ctx, events, work)
 	}
 	if o.SQL {
 		return o.compareSQL(ctx, events, work)
@@ -118,6 +123,9 @@ func (o *Options) check() error {
 	}
 	if o.Events <= 0 || o.Cores <= 0 || o.Checkpoint <= 0 {
 		bad = append(bad, errors.New("--events, --cores and --checkpoint must be above 0"))
+	}
+	if (o.Base != "" || o.SQL) && o.Pairs <= 0 {
+		bad = append(bad, errors.New("--pairs must be above 0"))
 	}
 	if o.Generate && (o.SQL || slices.Contains(o.Queries, "q13")) {
 		bad = append(bad, errors.New("--sql and q13 need files: remove --generate, or choose other --queries"))

@@ -118,3 +118,38 @@ func TestInvalidOptions(t *testing.T) {
 		t.Errorf("got %v, want both mistakes", err)
 	}
 }
+
+// The base is a script with fixed figures, which tell the two programs apart.
+func TestCompareBuilds(t *testing.T) {
+	tier.Integration(t)
+	t.Setenv(asQuery, "1")
+	var out bytes.Buffer
+	o := Options{
+		Program:    []string{os.Args[0]},
+		Base:       filepath.Join(t.TempDir(), "base"),
+		Pairs:      2,
+		Queries:    []string{"q0"},
+		Events:     1000,
+		Cores:      1,
+		Checkpoint: time.Second,
+		JSON:       true,
+		Figures:    &out,
+	}
+	if err := os.WriteFile(o.Base, []byte("#!/bin/sh\necho '{\"seconds\": 4096}'\n"), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	if err := Bench(t.Context(), o); err != nil {
+		t.Fatal(err)
+	}
+	got := map[string]comparison{}
+	for line := range bytes.Lines(out.Bytes()) {
+		var c comparison
+		if err := json.Unmarshal(line, &c); err != nil {
+			t.Fatal(err)
+		}
+		got[c.Figure] = c
+	}
+	if c := got["elapsed s"]; c.Base != 4096 || c.Ratio != c.New/c.Base || c.Lowest <= 0 || c.Highest >= 1 {
+		t.Errorf("got %+v, want a base of 4096 s, and a faster run in each pair", c)
+	}
+}

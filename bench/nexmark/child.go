@@ -24,7 +24,8 @@ import (
 	"github.com/sabot-stream/sabot/run"
 )
 
-// request specifies the query that a child process runs.
+// request specifies the query that a child process runs. With --base, the child may be an older
+// build, so the fields of request and figures must keep their names in JSON.
 type request struct {
 	queries.Params
 	Bucket     string
