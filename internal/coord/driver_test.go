@@ -207,7 +207,7 @@ func wantRequests(t *testing.T, what string, b *recording, want ...string) {
 }
 
 func firstManifest() *pb.Manifest {
-	return checkpoint.FreshManifest(nil, checkpoint.Start{Job: "job", Run: "run", Now: time.Unix(1, 0),
+	return checkpoint.FreshManifest(nil, checkpoint.Start{Job: "job", Run: "run", Now: time.Now(),
 		Sources: []*pb.Source{{Name: "src", Splits: []*pb.Split{{Id: "a", Bounded: true}}}},
 		Stages:  []*pb.Stage{{Id: 1, Partitions: checkpoint.EvenPartitions(1)}}})
 }

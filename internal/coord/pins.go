@@ -203,16 +203,17 @@ func (m *Machine) retain(body *pb.Manifest, c *commitInFlight, now time.Time) (c
 	return true
 }
 
-// lastRetained returns the time of the newest retained checkpoint, or now if there is none.
-func lastRetained(manifest *pb.Manifest, now time.Time) time.Time {
-	at := time.Time{}
+// lastRetained returns when the current interval between retained checkpoints began: at the newest
+// of them, or else at the start of the run. Only the manifest can tell, because a term may be much
+// shorter than the interval. Times in the future stem from a wrong clock, and are ignored.
+func lastRetained(manifest *pb.Manifest, now time.Time) (at time.Time) {
+	if started := time.UnixMicro(manifest.StartedUs); started.Sub(now) <= checkpoint.ClockTolerance {
+		at = started
+	}
 	for _, p := range manifest.Pins {
 		if t := time.UnixMicro(p.CreatedUs); p.Kind == pb.PinKind_RETAINED && t.After(at) && !t.After(now) {
 			at = t
 		}
-	}
-	if at.IsZero() {
-		return now
 	}
 	return at
 }
