@@ -135,12 +135,12 @@ func TestCollectable(t *testing.T) {
 		p.Dead("run1", 1, 0):              false,
 		NewPaths("other").Pack(1, 1, "x"): false,
 
-		p.Shuffle(1, 99, "x"):                true,
-		p.Shuffle(2, 4, "x"):                 true,
-		p.Shuffle(2, 5, "x"):                 false, // a reader may still need it
-		p.Shuffle(2, 6, "x"):                 false,
-		p.Shuffle(3, 1, "x"):                 false,
-		NewPaths("other").Shuffle(1, 1, "x"): false,
+		p.Shuffle(1, 99, random):                true,
+		p.Shuffle(2, 4, random):                 true,
+		p.Shuffle(2, 5, random):                 false, // a reader may still need it
+		p.Shuffle(2, 6, random):                 false,
+		p.Shuffle(3, 1, random):                 false,
+		NewPaths("other").Shuffle(1, 1, random): false,
 	} {
 		if got := len(Collectable(manifest, []string{key})) == 1; got != want {
 			t.Errorf("%s: %v, want %v", key, got, want)
@@ -149,7 +149,7 @@ func TestCollectable(t *testing.T) {
 	manifest.FinishedUs = 1
 	for key, want := range map[string]bool{
 		p.Pack(2, 99, "x"): true, p.Pack(3, 1, "x"): false, manifest.Objects[0].Key: false,
-		p.Shuffle(2, 5, "x"): true, p.Shuffle(3, 1, "x"): false,
+		p.Shuffle(2, 5, random): true, p.Shuffle(3, 1, random): false,
 	} {
 		if got := len(Collectable(manifest, []string{key})) == 1; got != want {
 			t.Errorf("of a finished run, %s: %v, want %v", key, got, want)

@@ -50,6 +50,9 @@ func withHeader(body [][]byte) []byte {
 	return b
 }
 
+// IsManifest reports whether b begins like a manifest of any format, which may be damaged.
+func IsManifest(b []byte) bool { return len(b) >= len(magic) && string(b[:len(magic)]) == magic }
+
 // DecodeManifest decodes and validates the body of CURRENT. If the body is truncated or damaged,
 // the error is Corrupt; if its format is too new or too old, the error is Invalid.
 func DecodeManifest(b []byte) (*pb.Manifest, error) {

@@ -86,15 +86,35 @@ func (p Paths) Requests() string { return "_requests/" + p.job }
 // deleted at any time.
 func (p Paths) Attempts() string { return p.job + "/ATTEMPTS" }
 
-// Owns reports whether the job has written the object with the given key. Users may keep other objects
-// below the job's prefix, such as its input.
+// Owns reports whether a key is one that the job writes. Users may keep other objects below the
+// job's prefix, such as its input. If there is no such job, a name such as CURRENT may be theirs
+// too; see ProvesJob.
 func (p Paths) Owns(key string) bool {
 	name, ok := strings.CutPrefix(key, p.Prefix())
-	return ok && ownedName.MatchString(name)
+	if !ok {
+		return false
+	}
+	return p.ProvesJob(key) || fixedName.MatchString(name) || lettersName.MatchString(name) ||
+		replayName.MatchString(name)
 }
 
-var ownedName = regexp.MustCompile(`^(CURRENT|BACKUP|LEASE|STANDBY|FAILURES|PULSE|ANSWERS|REPAIR|ATTEMPTS|` +
-	`VERIFIED|probe-[0-9a-f]+|(packs|copies|plans)/[0-9a-z-]+(\.shuffle)?|(dead|repairs|replays)/[0-9a-f]{8}/.+)$`)
+// ProvesJob reports whether a key is so distinctive that only the job can have chosen it.
+func (p Paths) ProvesJob(key string) bool {
+	_, _, isPack := p.ParsePack(key)
+	_, _, isShuffle := p.ParseShuffle(key)
+	_, isCopy := p.ParseCopy(key)
+	_, _, isDefinition := p.ParseDefinition(key)
+	return isPack || isShuffle || isCopy || isDefinition || key == p.Requests()
+}
+
+// These patterns match keys without the job's prefix.
+var (
+	fixedName = regexp.MustCompile(`^(CURRENT|BACKUP|LEASE|STANDBY|FAILURES|PULSE|ANSWERS|REPAIR|ATTEMPTS|` +
+		`VERIFIED|probe-[0-9a-f]{16})$`)
+	// lettersName covers Dead, Refused and Repairs.
+	lettersName = regexp.MustCompile(`^(dead/[0-9a-f]{8}/(.+-.+-)?|repairs/[0-9a-f]{8}/)\d{10,}-\d{4,}\.jsonl$`)
+	replayName  = regexp.MustCompile(`^replays/[0-9a-f]{8}/\d{10}\.json$`)
+)
 
 // Packs returns the common prefix of the keys of all packs.
 func (p Paths) Packs() string { return p.job + "/packs/" }
@@ -110,13 +130,14 @@ func (p Paths) ParsePack(key string) (term, n uint64, ok bool) {
 	return parseNumbered(key, p.Packs())
 }
 
-// Shuffle returns the key of a shuffle object. random is as for Pack. It comes first because S3
-// limits the request rate per prefix. The key lies among the packs, so that one listing finds both.
+// Shuffle returns the key of a shuffle object. random must be new, and consist of at least 16 hex
+// digits. It comes first because S3 limits the request rate per prefix. The key lies among the
+// packs, so that one listing finds both.
 func (p Paths) Shuffle(term, generation uint64, random string) string {
 	return fmt.Sprintf("%s%s-%x-%x.shuffle", p.Packs(), random, term, generation)
 }
 
-var shuffleName = regexp.MustCompile(`^[0-9a-z]+-([0-9a-f]{1,16})-([0-9a-f]{1,16})\.shuffle$`)
+var shuffleName = regexp.MustCompile(`^[0-9a-f]{16,}-([0-9a-f]{1,16})-([0-9a-f]{1,16})\.shuffle$`)
 
 // ParseShuffle extracts the term and generation from a key, if it is a shuffle object of this job.
 func (p Paths) ParseShuffle(key string) (term, generation uint64, ok bool) {

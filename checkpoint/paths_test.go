@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/objstore/mem"
 )
@@ -46,6 +47,31 @@ func TestParsePack(t *testing.T) {
 	}
 }
 
+// random is a valid random part of any key.
+const random = "0123456789abcdef"
+
+func TestOwns(t *testing.T) {
+	const run = "20260101"
+	p := NewPaths("job")
+	for _, key := range []string{
+		p.Current(), p.Backup(), p.Lease(), p.Failures(), p.Pulse(), p.Answers(), p.Repair(), p.Verified(), p.Attempts(),
+		p.Pack(1, 2, random), p.Shuffle(1, 2, random), p.Copy(&pb.Pin{Id: "t1e2"}), p.Definition(1, 2, random)[1],
+		p.Dead(run, 1, 2), p.Repairs(run, 1, 2), p.Refused(run, "a-b.c", "2.80000000", 3, 4), p.Replay(run, 0),
+	} {
+		if !p.Owns(key) || p.Owns(key+".bak") || p.Owns(key+"/a") || NewPaths("jo").Owns(key) {
+			t.Errorf("the job must own %s, and no similar key", key)
+		}
+	}
+	for _, name := range []string{
+		"packs/starter", "packs/deck-1-2.shuffle", "plans/2026-q1", "copies/1", "probe-1",
+		"dead/20260101/a.jsonl", "repairs/20260101/a/b", "replays/20260101/final.json",
+	} {
+		if p.Owns("job/" + name) {
+			t.Errorf("the job owns %s", name)
+		}
+	}
+}
+
 func TestParseShuffle(t *testing.T) {
 	p := NewPaths("job")
 	// The random part may look like the term of a pack.
@@ -57,7 +83,8 @@ func TestParseShuffle(t *testing.T) {
 		t.Errorf("%s must be listed with the packs, but not parse as one", key)
 	}
 	for _, key := range []string{
-		"", p.Pack(1, 2, "r"), NewPaths("other").Shuffle(1, 2, "r"), key + "x", "r-1-2.shuffle", p.Shuffle(1, 2, "a/b"),
+		"", p.Pack(1, 2, "r"), NewPaths("other").Shuffle(1, 2, random), key + "x", "r-1-2.shuffle",
+		p.Shuffle(1, 2, "a/b"),
 	} {
 		if _, _, ok := p.ParseShuffle(key); ok {
 			t.Errorf("%q parses", key)

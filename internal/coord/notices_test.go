@@ -17,7 +17,8 @@ import (
 func (c *clusterRig) notice(id WorkerID, stage uint32, sequence uint64, readers ...WorkerID) *pb.Notice {
 	n := &pb.Notice{Term: 1, Generation: c.generation(id), Stage: stage, Sender: c.groups[id].Group, Sequence: sequence}
 	for i, reader := range readers {
-		n.Object = checkpoint.NewPaths("job").Shuffle(n.Term, n.Generation, fmt.Sprintf("%s%ds%d", id, stage, sequence))
+		random := fmt.Sprintf("%x%08x%08x", id, stage, sequence)
+		n.Object = checkpoint.NewPaths("job").Shuffle(n.Term, n.Generation, random)
 		n.Blocks = append(n.Blocks, &pb.ShuffleBlock{Reader: c.groups[reader].Group, Offset: int64(10 * i), Length: 10})
 	}
 	return n

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"fmt"
 	"hash/crc32"
 	"maps"
 	"slices"
@@ -151,7 +152,7 @@ func (g *group) seal(stage uint32, n *pb.Notice) {
 		n.Blocks = append(n.Blocks, b)
 	}
 	if body != nil {
-		n.Object = g.j.paths.Shuffle(n.Term, n.Generation, g.random())
+		n.Object = g.j.paths.Shuffle(n.Term, n.Generation, fmt.Sprintf("%016x", g.random()))
 		o.unread = append(o.unread, n.Object)
 		g.j.shuffles[n.Object] = &shuffleObject{generation: n.Generation, after: o.barrier}
 		g.j.stats["shuffle objects"]++

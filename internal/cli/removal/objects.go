@@ -3,12 +3,16 @@ package removal
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/dustin/go-humanize"
 	"github.com/dustin/go-humanize/english"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/control/health"
+	"github.com/sabot-stream/sabot/internal/objstore/lease"
 )
 
 // parallelDeletes limits the requests in flight.
@@ -39,6 +43,39 @@ func (c Command) listObjects(ctx context.Context) (found objects, err error) {
 		found.bytes += size
 	}
 	return found, nil
+}
+
+// jobExists reports whether some object proves that the prefix belongs to a job. Other programs
+// also write files such as CURRENT, so these count only with the right content.
+func (c Command) jobExists(ctx context.Context) (bool, error) {
+	stored, err := c.listObjects(ctx)
+	if err != nil {
+		return false, err
+	}
+	paths := c.Store.Paths
+	if slices.ContainsFunc(stored.keys, paths.ProvesJob) {
+		return true, nil
+	}
+	recognizers := map[string]func(body []byte) bool{
+		paths.Current():  checkpoint.IsManifest,
+		paths.Backup():   checkpoint.IsManifest,
+		paths.Failures(): health.IsLog,  // the job has only ever failed to start
+		paths.Lease():    lease.IsLease, // a removal was interrupted before its last step
+	}
+	for _, key := range stored.keys {
+		recognizes := recognizers[key]
+		if recognizes == nil {
+			continue
+		}
+		body, _, err := c.Store.Bucket.Get(ctx, key)
+		if err != nil {
+			return false, fmt.Errorf("read %s: %w", key, err)
+		}
+		if recognizes(body) {
+			return true, nil
+		}
+	}
+	return false, nil
 }
 
 // describeObjects summarizes the objects in one line. manifest may be nil.

@@ -56,9 +56,9 @@ const leaseTime = 5 * time.Second
 // Run lists what the job has, asks, and removes it. Its error is of kind Invalid if it has changed nothing.
 func (c Command) Run(ctx context.Context) error {
 	job := c.Store.Paths.Job()
-	if stored, err := c.listObjects(ctx); err != nil {
+	if exists, err := c.jobExists(ctx); err != nil {
 		return err
-	} else if len(stored.keys) == 0 {
+	} else if !exists {
 		fmt.Fprintf(c.User.Out, "Bucket %s has no job %q, so there is nothing to remove.\n", c.Home, job)
 		return nil
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -91,5 +92,31 @@ func TestRunningJobStays(t *testing.T) {
 	defer leader.Release()
 	if err := c.Run(t.Context()); err == nil || !strings.Contains(err.Error(), "is running") || s.isRemoved {
 		t.Errorf("got %v, and the resource is removed: %t", err, s.isRemoved)
+	}
+}
+
+func TestObjectsOfOthersStay(t *testing.T) {
+	c := storeJob(t, &slot{})
+	foreign := []string{
+		"games/BACKUP", "games/CURRENT", "games/FAILURES", "games/LEASE", "games/replays/20260101/0000000001.json",
+		"j/dead/20260101/list.txt", "j/plans/2026-q1",
+	}
+	for _, key := range foreign {
+		if err := c.Store.Bucket.Put(t.Context(), key, []byte("{}")); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for _, job := range []string{"games", "j", "j"} {
+		c.Store.Paths = checkpoint.NewPaths(job)
+		if err := c.Run(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+	}
+	var left []string
+	for o := range c.Store.Bucket.List(t.Context(), "") {
+		left = append(left, o.Key)
+	}
+	if !slices.Equal(left, foreign) {
+		t.Errorf("the bucket has %q, want %q", left, foreign)
 	}
 }

@@ -38,6 +38,12 @@ func (l Log) read(ctx context.Context) ([]*pb.Incident, objstore.Version, error)
 	return decode(body), version, nil
 }
 
+// IsLog reports whether a Log has written the body of an object.
+func IsLog(body []byte) bool {
+	incidents := decode(body)
+	return len(incidents) > 0 && incidents[0].FirstUs != 0
+}
+
 // decode treats a damaged object as empty, so that the next failure replaces it.
 func decode(body []byte) []*pb.Incident {
 	var all pb.Failures

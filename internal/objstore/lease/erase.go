@@ -2,6 +2,7 @@ package lease
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 
 	"github.com/sabot-stream/sabot/internal/clock"
@@ -24,4 +25,10 @@ func Erase(ctx context.Context, b objstore.Bucket, prefix string) error {
 		return pruner.Prune(ctx, prefix)
 	}
 	return err
+}
+
+// IsLease reports whether a Locker has written the body of an object.
+func IsLease(body []byte) bool {
+	var r record
+	return json.Unmarshal(body, &r) == nil && r.Nonce != "" && !r.Since.IsZero()
 }
