@@ -352,7 +352,7 @@ func (x Rejection_Cause) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Rejection_Cause.Descriptor instead.
 func (Rejection_Cause) EnumDescriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{86, 0}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{87, 0}
 }
 
 // Manifest is the body of CURRENT: the committed state of a job as of one epoch. See the documentation
@@ -995,7 +995,8 @@ type ResultFailure struct {
 	Rows       *ReplacedView    `protobuf:"bytes,6,opt,name=rows,proto3" json:"rows,omitempty"`                     // views only: what readers see. It has no stage if the view has never served
 	Inputs     []*RequiredInput `protobuf:"bytes,7,rep,name=inputs,proto3" json:"inputs,omitempty"`
 	// Client views only: a new build may lack input that has expired meanwhile, so someone must ask for it.
-	LosesInput    bool `protobuf:"varint,8,opt,name=loses_input,json=losesInput,proto3" json:"loses_input,omitempty"`
+	LosesInput    bool   `protobuf:"varint,8,opt,name=loses_input,json=losesInput,proto3" json:"loses_input,omitempty"`
+	Savepoint     string `protobuf:"bytes,9,opt,name=savepoint,proto3" json:"savepoint,omitempty"` // with loses_input: the id of the pin that keeps the view's state
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1084,6 +1085,13 @@ func (x *ResultFailure) GetLosesInput() bool {
 		return x.LosesInput
 	}
 	return false
+}
+
+func (x *ResultFailure) GetSavepoint() string {
+	if x != nil {
+		return x.Savepoint
+	}
+	return ""
 }
 
 // RequiredInput lists the splits that a failed result must read again, or else lack some of its earlier rows.
@@ -1610,7 +1618,8 @@ type ReplacedView struct {
 	Stage         *Stage                 `protobuf:"bytes,4,opt,name=stage,proto3" json:"stage,omitempty"` // only hash ranges, and the references of the table
 	Epoch         uint64                 `protobuf:"varint,5,opt,name=epoch,proto3" json:"epoch,omitempty"`
 	CommittedUs   int64                  `protobuf:"varint,6,opt,name=committed_us,json=committedUs,proto3" json:"committed_us,omitempty"`
-	Id            uint64                 `protobuf:"fixed64,7,opt,name=id,proto3" json:"id,omitempty"` // the Result.id of that definition
+	Id            uint64                 `protobuf:"fixed64,7,opt,name=id,proto3" json:"id,omitempty"`         // the Result.id of that definition
+	Omitted       *Omission              `protobuf:"bytes,8,opt,name=omitted,proto3" json:"omitted,omitempty"` // from these rows
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1692,6 +1701,13 @@ func (x *ReplacedView) GetId() uint64 {
 		return x.Id
 	}
 	return 0
+}
+
+func (x *ReplacedView) GetOmitted() *Omission {
+	if x != nil {
+		return x.Omitted
+	}
+	return nil
 }
 
 // Definition holds the parts of a manifest that change only with the job. It is the body of the objects in
@@ -5549,8 +5565,15 @@ type OperatorCounts struct {
 	// Manifests only: the rows of the outputs that a sink's destination has rejected entirely since it last
 	// accepted a row. Unset until it has accepted one, and for a sink that cannot reject rows.
 	RejectedInARow *int64 `protobuf:"varint,95,opt,name=rejected_in_a_row,json=rejectedInARow,proto3,oneof" json:"rejected_in_a_row,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	Gaps           int64  `protobuf:"varint,305,opt,name=gaps,proto3" json:"gaps,omitempty"` // sources only: how often the source has skipped input that no longer existed
+	// Sources only: what is missing from the view of another job that the source follows. It is a total, as of
+	// the last checkpoint between two transactions. Manifests only.
+	Inherited     *Omission `protobuf:"bytes,306,opt,name=inherited,proto3" json:"inherited,omitempty"`
+	NextInherited *Omission `protobuf:"bytes,307,opt,name=next_inherited,json=nextInherited,proto3" json:"next_inherited,omitempty"` // replaces inherited at the next such checkpoint; unset: no change
+	// Manifests only: the last checkpoint at which rows came back that had been omitted here.
+	Repaired      uint64 `protobuf:"varint,308,opt,name=repaired,proto3" json:"repaired,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *OperatorCounts) Reset() {
@@ -5737,6 +5760,111 @@ func (x *OperatorCounts) GetRejectedInARow() int64 {
 	return 0
 }
 
+func (x *OperatorCounts) GetGaps() int64 {
+	if x != nil {
+		return x.Gaps
+	}
+	return 0
+}
+
+func (x *OperatorCounts) GetInherited() *Omission {
+	if x != nil {
+		return x.Inherited
+	}
+	return nil
+}
+
+func (x *OperatorCounts) GetNextInherited() *Omission {
+	if x != nil {
+		return x.NextInherited
+	}
+	return nil
+}
+
+func (x *OperatorCounts) GetRepaired() uint64 {
+	if x != nil {
+		return x.Repaired
+	}
+	return 0
+}
+
+// Omission is a connectors.Omission.
+type Omission struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Rows          int64                  `protobuf:"varint,1,opt,name=rows,proto3" json:"rows,omitempty"`
+	Reason        string                 `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
+	Late          int64                  `protobuf:"varint,3,opt,name=late,proto3" json:"late,omitempty"`
+	Gaps          int64                  `protobuf:"varint,4,opt,name=gaps,proto3" json:"gaps,omitempty"`
+	Uncertain     bool                   `protobuf:"varint,5,opt,name=uncertain,proto3" json:"uncertain,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Omission) Reset() {
+	*x = Omission{}
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[51]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Omission) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Omission) ProtoMessage() {}
+
+func (x *Omission) ProtoReflect() protoreflect.Message {
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[51]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Omission.ProtoReflect.Descriptor instead.
+func (*Omission) Descriptor() ([]byte, []int) {
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{51}
+}
+
+func (x *Omission) GetRows() int64 {
+	if x != nil {
+		return x.Rows
+	}
+	return 0
+}
+
+func (x *Omission) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+func (x *Omission) GetLate() int64 {
+	if x != nil {
+		return x.Late
+	}
+	return 0
+}
+
+func (x *Omission) GetGaps() int64 {
+	if x != nil {
+		return x.Gaps
+	}
+	return 0
+}
+
+func (x *Omission) GetUncertain() bool {
+	if x != nil {
+		return x.Uncertain
+	}
+	return false
+}
+
 // EnumLabel is a label that an enum has gained in its database.
 type EnumLabel struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -5748,7 +5876,7 @@ type EnumLabel struct {
 
 func (x *EnumLabel) Reset() {
 	*x = EnumLabel{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[51]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5760,7 +5888,7 @@ func (x *EnumLabel) String() string {
 func (*EnumLabel) ProtoMessage() {}
 
 func (x *EnumLabel) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[51]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5773,7 +5901,7 @@ func (x *EnumLabel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EnumLabel.ProtoReflect.Descriptor instead.
 func (*EnumLabel) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{51}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *EnumLabel) GetType() string {
@@ -5804,7 +5932,7 @@ type FailingRows struct {
 
 func (x *FailingRows) Reset() {
 	*x = FailingRows{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[52]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5816,7 +5944,7 @@ func (x *FailingRows) String() string {
 func (*FailingRows) ProtoMessage() {}
 
 func (x *FailingRows) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[52]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5829,7 +5957,7 @@ func (x *FailingRows) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailingRows.ProtoReflect.Descriptor instead.
 func (*FailingRows) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{52}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *FailingRows) GetSince() uint64 {
@@ -5867,7 +5995,7 @@ type FailureCause struct {
 
 func (x *FailureCause) Reset() {
 	*x = FailureCause{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[53]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5879,7 +6007,7 @@ func (x *FailureCause) String() string {
 func (*FailureCause) ProtoMessage() {}
 
 func (x *FailureCause) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[53]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5892,7 +6020,7 @@ func (x *FailureCause) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailureCause.ProtoReflect.Descriptor instead.
 func (*FailureCause) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{53}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *FailureCause) GetHash() uint32 {
@@ -5934,7 +6062,7 @@ type UnknownField struct {
 
 func (x *UnknownField) Reset() {
 	*x = UnknownField{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[54]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5946,7 +6074,7 @@ func (x *UnknownField) String() string {
 func (*UnknownField) ProtoMessage() {}
 
 func (x *UnknownField) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[54]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5959,7 +6087,7 @@ func (x *UnknownField) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnknownField.ProtoReflect.Descriptor instead.
 func (*UnknownField) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{54}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *UnknownField) GetName() string {
@@ -6025,7 +6153,7 @@ type Report struct {
 
 func (x *Report) Reset() {
 	*x = Report{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[55]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6037,7 +6165,7 @@ func (x *Report) String() string {
 func (*Report) ProtoMessage() {}
 
 func (x *Report) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[55]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6050,7 +6178,7 @@ func (x *Report) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Report.ProtoReflect.Descriptor instead.
 func (*Report) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{55}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *Report) GetGroup() uint32 {
@@ -6324,7 +6452,7 @@ type ReportLog struct {
 
 func (x *ReportLog) Reset() {
 	*x = ReportLog{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[56]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6336,7 +6464,7 @@ func (x *ReportLog) String() string {
 func (*ReportLog) ProtoMessage() {}
 
 func (x *ReportLog) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[56]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6349,7 +6477,7 @@ func (x *ReportLog) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportLog.ProtoReflect.Descriptor instead.
 func (*ReportLog) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{56}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *ReportLog) GetTable() string {
@@ -6386,7 +6514,7 @@ type LogMerge struct {
 
 func (x *LogMerge) Reset() {
 	*x = LogMerge{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[57]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6398,7 +6526,7 @@ func (x *LogMerge) String() string {
 func (*LogMerge) ProtoMessage() {}
 
 func (x *LogMerge) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[57]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6411,7 +6539,7 @@ func (x *LogMerge) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogMerge.ProtoReflect.Descriptor instead.
 func (*LogMerge) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{57}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *LogMerge) GetTable() string {
@@ -6471,7 +6599,7 @@ type ReportSplit struct {
 
 func (x *ReportSplit) Reset() {
 	*x = ReportSplit{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[58]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6483,7 +6611,7 @@ func (x *ReportSplit) String() string {
 func (*ReportSplit) ProtoMessage() {}
 
 func (x *ReportSplit) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[58]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6496,7 +6624,7 @@ func (x *ReportSplit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportSplit.ProtoReflect.Descriptor instead.
 func (*ReportSplit) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{58}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *ReportSplit) GetSource() string {
@@ -6657,7 +6785,7 @@ type ReportPartition struct {
 
 func (x *ReportPartition) Reset() {
 	*x = ReportPartition{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[59]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6669,7 +6797,7 @@ func (x *ReportPartition) String() string {
 func (*ReportPartition) ProtoMessage() {}
 
 func (x *ReportPartition) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[59]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6682,7 +6810,7 @@ func (x *ReportPartition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportPartition.ProtoReflect.Descriptor instead.
 func (*ReportPartition) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{59}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *ReportPartition) GetStage() uint32 {
@@ -6752,7 +6880,7 @@ type Expiry struct {
 
 func (x *Expiry) Reset() {
 	*x = Expiry{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[60]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6764,7 +6892,7 @@ func (x *Expiry) String() string {
 func (*Expiry) ProtoMessage() {}
 
 func (x *Expiry) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[60]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6777,7 +6905,7 @@ func (x *Expiry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Expiry.ProtoReflect.Descriptor instead.
 func (*Expiry) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{60}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *Expiry) GetTable() string {
@@ -6812,7 +6940,7 @@ type ReportOutput struct {
 
 func (x *ReportOutput) Reset() {
 	*x = ReportOutput{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[61]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6824,7 +6952,7 @@ func (x *ReportOutput) String() string {
 func (*ReportOutput) ProtoMessage() {}
 
 func (x *ReportOutput) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[61]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6837,7 +6965,7 @@ func (x *ReportOutput) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportOutput.ProtoReflect.Descriptor instead.
 func (*ReportOutput) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{61}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *ReportOutput) GetKey() *OutputKey {
@@ -6909,7 +7037,7 @@ type SectionCompaction struct {
 
 func (x *SectionCompaction) Reset() {
 	*x = SectionCompaction{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[62]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6921,7 +7049,7 @@ func (x *SectionCompaction) String() string {
 func (*SectionCompaction) ProtoMessage() {}
 
 func (x *SectionCompaction) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[62]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6934,7 +7062,7 @@ func (x *SectionCompaction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SectionCompaction.ProtoReflect.Descriptor instead.
 func (*SectionCompaction) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{62}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *SectionCompaction) GetOutput() *OutputKey {
@@ -6982,7 +7110,7 @@ type OutputKey struct {
 
 func (x *OutputKey) Reset() {
 	*x = OutputKey{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[63]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6994,7 +7122,7 @@ func (x *OutputKey) String() string {
 func (*OutputKey) ProtoMessage() {}
 
 func (x *OutputKey) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[63]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7007,7 +7135,7 @@ func (x *OutputKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutputKey.ProtoReflect.Descriptor instead.
 func (*OutputKey) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{63}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *OutputKey) GetSink() string {
@@ -7065,7 +7193,7 @@ type Replay struct {
 
 func (x *Replay) Reset() {
 	*x = Replay{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[64]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7077,7 +7205,7 @@ func (x *Replay) String() string {
 func (*Replay) ProtoMessage() {}
 
 func (x *Replay) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[64]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7090,7 +7218,7 @@ func (x *Replay) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Replay.ProtoReflect.Descriptor instead.
 func (*Replay) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{64}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *Replay) GetRequest() uint64 {
@@ -7132,7 +7260,7 @@ type SnapshotRange struct {
 
 func (x *SnapshotRange) Reset() {
 	*x = SnapshotRange{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[65]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7144,7 +7272,7 @@ func (x *SnapshotRange) String() string {
 func (*SnapshotRange) ProtoMessage() {}
 
 func (x *SnapshotRange) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[65]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7157,7 +7285,7 @@ func (x *SnapshotRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotRange.ProtoReflect.Descriptor instead.
 func (*SnapshotRange) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{65}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *SnapshotRange) GetFirst() uint64 {
@@ -7186,7 +7314,7 @@ type VoidOutputs struct {
 
 func (x *VoidOutputs) Reset() {
 	*x = VoidOutputs{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[66]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7198,7 +7326,7 @@ func (x *VoidOutputs) String() string {
 func (*VoidOutputs) ProtoMessage() {}
 
 func (x *VoidOutputs) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[66]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7211,7 +7339,7 @@ func (x *VoidOutputs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VoidOutputs.ProtoReflect.Descriptor instead.
 func (*VoidOutputs) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{66}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *VoidOutputs) GetSink() string {
@@ -7246,7 +7374,7 @@ type DeadKey struct {
 
 func (x *DeadKey) Reset() {
 	*x = DeadKey{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[67]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7258,7 +7386,7 @@ func (x *DeadKey) String() string {
 func (*DeadKey) ProtoMessage() {}
 
 func (x *DeadKey) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[67]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7271,7 +7399,7 @@ func (x *DeadKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadKey.ProtoReflect.Descriptor instead.
 func (*DeadKey) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{67}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *DeadKey) GetSnapshot() uint64 {
@@ -7309,7 +7437,7 @@ type Compaction struct {
 
 func (x *Compaction) Reset() {
 	*x = Compaction{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[68]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7321,7 +7449,7 @@ func (x *Compaction) String() string {
 func (*Compaction) ProtoMessage() {}
 
 func (x *Compaction) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[68]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7334,7 +7462,7 @@ func (x *Compaction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Compaction.ProtoReflect.Descriptor instead.
 func (*Compaction) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{68}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *Compaction) GetTerm() uint64 {
@@ -7420,7 +7548,7 @@ type ToWorker struct {
 
 func (x *ToWorker) Reset() {
 	*x = ToWorker{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[69]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7432,7 +7560,7 @@ func (x *ToWorker) String() string {
 func (*ToWorker) ProtoMessage() {}
 
 func (x *ToWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[69]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7445,7 +7573,7 @@ func (x *ToWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ToWorker.ProtoReflect.Descriptor instead.
 func (*ToWorker) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{69}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *ToWorker) GetMessage() isToWorker_Message {
@@ -7590,7 +7718,7 @@ type Round struct {
 
 func (x *Round) Reset() {
 	*x = Round{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[70]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7602,7 +7730,7 @@ func (x *Round) String() string {
 func (*Round) ProtoMessage() {}
 
 func (x *Round) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[70]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7615,7 +7743,7 @@ func (x *Round) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Round.ProtoReflect.Descriptor instead.
 func (*Round) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{70}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *Round) GetNumber() uint64 {
@@ -7639,7 +7767,7 @@ type Assignment struct {
 
 func (x *Assignment) Reset() {
 	*x = Assignment{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[71]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7651,7 +7779,7 @@ func (x *Assignment) String() string {
 func (*Assignment) ProtoMessage() {}
 
 func (x *Assignment) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[71]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7664,7 +7792,7 @@ func (x *Assignment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Assignment.ProtoReflect.Descriptor instead.
 func (*Assignment) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{71}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *Assignment) GetManifest() *Manifest {
@@ -7722,7 +7850,7 @@ type Snapshot struct {
 
 func (x *Snapshot) Reset() {
 	*x = Snapshot{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[72]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7734,7 +7862,7 @@ func (x *Snapshot) String() string {
 func (*Snapshot) ProtoMessage() {}
 
 func (x *Snapshot) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[72]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7747,7 +7875,7 @@ func (x *Snapshot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Snapshot.ProtoReflect.Descriptor instead.
 func (*Snapshot) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{72}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *Snapshot) GetTerm() uint64 {
@@ -7816,7 +7944,7 @@ type Committed struct {
 
 func (x *Committed) Reset() {
 	*x = Committed{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[73]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7828,7 +7956,7 @@ func (x *Committed) String() string {
 func (*Committed) ProtoMessage() {}
 
 func (x *Committed) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[73]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7841,7 +7969,7 @@ func (x *Committed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Committed.ProtoReflect.Descriptor instead.
 func (*Committed) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{73}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *Committed) GetManifest() *Manifest {
@@ -7870,7 +7998,7 @@ type Notice struct {
 
 func (x *Notice) Reset() {
 	*x = Notice{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[74]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7882,7 +8010,7 @@ func (x *Notice) String() string {
 func (*Notice) ProtoMessage() {}
 
 func (x *Notice) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[74]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7895,7 +8023,7 @@ func (x *Notice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Notice.ProtoReflect.Descriptor instead.
 func (*Notice) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{74}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *Notice) GetTerm() uint64 {
@@ -7975,7 +8103,7 @@ type ShuffleBlock struct {
 
 func (x *ShuffleBlock) Reset() {
 	*x = ShuffleBlock{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[75]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7987,7 +8115,7 @@ func (x *ShuffleBlock) String() string {
 func (*ShuffleBlock) ProtoMessage() {}
 
 func (x *ShuffleBlock) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[75]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8000,7 +8128,7 @@ func (x *ShuffleBlock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShuffleBlock.ProtoReflect.Descriptor instead.
 func (*ShuffleBlock) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{75}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *ShuffleBlock) GetReader() uint32 {
@@ -8051,7 +8179,7 @@ type InputProgress struct {
 
 func (x *InputProgress) Reset() {
 	*x = InputProgress{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[76]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8063,7 +8191,7 @@ func (x *InputProgress) String() string {
 func (*InputProgress) ProtoMessage() {}
 
 func (x *InputProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[76]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8076,7 +8204,7 @@ func (x *InputProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InputProgress.ProtoReflect.Descriptor instead.
 func (*InputProgress) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{76}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *InputProgress) GetStage() uint32 {
@@ -8121,7 +8249,7 @@ type TimeSummary struct {
 
 func (x *TimeSummary) Reset() {
 	*x = TimeSummary{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[77]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8133,7 +8261,7 @@ func (x *TimeSummary) String() string {
 func (*TimeSummary) ProtoMessage() {}
 
 func (x *TimeSummary) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[77]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8146,7 +8274,7 @@ func (x *TimeSummary) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TimeSummary.ProtoReflect.Descriptor instead.
 func (*TimeSummary) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{77}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *TimeSummary) GetVersion() uint64 {
@@ -8194,7 +8322,7 @@ type Consumed struct {
 
 func (x *Consumed) Reset() {
 	*x = Consumed{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[78]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8206,7 +8334,7 @@ func (x *Consumed) String() string {
 func (*Consumed) ProtoMessage() {}
 
 func (x *Consumed) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[78]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8219,7 +8347,7 @@ func (x *Consumed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Consumed.ProtoReflect.Descriptor instead.
 func (*Consumed) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{78}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *Consumed) GetObject() string {
@@ -8240,7 +8368,7 @@ type CompactionTask struct {
 
 func (x *CompactionTask) Reset() {
 	*x = CompactionTask{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[79]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8252,7 +8380,7 @@ func (x *CompactionTask) String() string {
 func (*CompactionTask) ProtoMessage() {}
 
 func (x *CompactionTask) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[79]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8265,7 +8393,7 @@ func (x *CompactionTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CompactionTask.ProtoReflect.Descriptor instead.
 func (*CompactionTask) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{79}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *CompactionTask) GetCompaction() *Compaction {
@@ -8297,7 +8425,7 @@ type Stop struct {
 
 func (x *Stop) Reset() {
 	*x = Stop{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[80]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8309,7 +8437,7 @@ func (x *Stop) String() string {
 func (*Stop) ProtoMessage() {}
 
 func (x *Stop) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[80]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8322,7 +8450,7 @@ func (x *Stop) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stop.ProtoReflect.Descriptor instead.
 func (*Stop) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{80}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *Stop) GetReason() string {
@@ -8373,7 +8501,7 @@ type FromWorker struct {
 
 func (x *FromWorker) Reset() {
 	*x = FromWorker{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[81]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8385,7 +8513,7 @@ func (x *FromWorker) String() string {
 func (*FromWorker) ProtoMessage() {}
 
 func (x *FromWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[81]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8398,7 +8526,7 @@ func (x *FromWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FromWorker.ProtoReflect.Descriptor instead.
 func (*FromWorker) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{81}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *FromWorker) GetMessage() isFromWorker_Message {
@@ -8544,7 +8672,7 @@ type Part struct {
 
 func (x *Part) Reset() {
 	*x = Part{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[82]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8556,7 +8684,7 @@ func (x *Part) String() string {
 func (*Part) ProtoMessage() {}
 
 func (x *Part) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[82]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8569,7 +8697,7 @@ func (x *Part) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Part.ProtoReflect.Descriptor instead.
 func (*Part) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{82}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *Part) GetBody() []byte {
@@ -8596,7 +8724,7 @@ type Leave struct {
 
 func (x *Leave) Reset() {
 	*x = Leave{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[83]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8608,7 +8736,7 @@ func (x *Leave) String() string {
 func (*Leave) ProtoMessage() {}
 
 func (x *Leave) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[83]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8621,7 +8749,7 @@ func (x *Leave) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Leave.ProtoReflect.Descriptor instead.
 func (*Leave) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{83}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{84}
 }
 
 // Register announces a worker that has just connected, or whose group has failed.
@@ -8640,7 +8768,7 @@ type Register struct {
 
 func (x *Register) Reset() {
 	*x = Register{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[84]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8652,7 +8780,7 @@ func (x *Register) String() string {
 func (*Register) ProtoMessage() {}
 
 func (x *Register) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[84]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8665,7 +8793,7 @@ func (x *Register) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Register.ProtoReflect.Descriptor instead.
 func (*Register) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{84}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *Register) GetWorker() string {
@@ -8743,7 +8871,7 @@ type Progress struct {
 
 func (x *Progress) Reset() {
 	*x = Progress{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[85]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8755,7 +8883,7 @@ func (x *Progress) String() string {
 func (*Progress) ProtoMessage() {}
 
 func (x *Progress) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[85]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8768,7 +8896,7 @@ func (x *Progress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Progress.ProtoReflect.Descriptor instead.
 func (*Progress) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{85}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *Progress) GetGeneration() uint64 {
@@ -8884,7 +9012,7 @@ type Rejection struct {
 
 func (x *Rejection) Reset() {
 	*x = Rejection{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[86]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8896,7 +9024,7 @@ func (x *Rejection) String() string {
 func (*Rejection) ProtoMessage() {}
 
 func (x *Rejection) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[86]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8909,7 +9037,7 @@ func (x *Rejection) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rejection.ProtoReflect.Descriptor instead.
 func (*Rejection) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{86}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *Rejection) GetOperator() string {
@@ -8962,7 +9090,7 @@ type Load struct {
 
 func (x *Load) Reset() {
 	*x = Load{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[87]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8974,7 +9102,7 @@ func (x *Load) String() string {
 func (*Load) ProtoMessage() {}
 
 func (x *Load) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[87]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8987,7 +9115,7 @@ func (x *Load) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Load.ProtoReflect.Descriptor instead.
 func (*Load) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{87}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *Load) GetSplits() []*SplitLoad {
@@ -9066,7 +9194,7 @@ type RetainedLog struct {
 
 func (x *RetainedLog) Reset() {
 	*x = RetainedLog{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[88]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9078,7 +9206,7 @@ func (x *RetainedLog) String() string {
 func (*RetainedLog) ProtoMessage() {}
 
 func (x *RetainedLog) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[88]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9091,7 +9219,7 @@ func (x *RetainedLog) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetainedLog.ProtoReflect.Descriptor instead.
 func (*RetainedLog) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{88}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *RetainedLog) GetSource() string {
@@ -9134,7 +9262,7 @@ type KeySample struct {
 
 func (x *KeySample) Reset() {
 	*x = KeySample{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[89]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9146,7 +9274,7 @@ func (x *KeySample) String() string {
 func (*KeySample) ProtoMessage() {}
 
 func (x *KeySample) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[89]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9159,7 +9287,7 @@ func (x *KeySample) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeySample.ProtoReflect.Descriptor instead.
 func (*KeySample) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{89}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *KeySample) GetStage() uint32 {
@@ -9195,7 +9323,7 @@ type KeyShare struct {
 
 func (x *KeyShare) Reset() {
 	*x = KeyShare{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[90]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9207,7 +9335,7 @@ func (x *KeyShare) String() string {
 func (*KeyShare) ProtoMessage() {}
 
 func (x *KeyShare) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[90]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9220,7 +9348,7 @@ func (x *KeyShare) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeyShare.ProtoReflect.Descriptor instead.
 func (*KeyShare) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{90}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *KeyShare) GetHash() uint64 {
@@ -9257,7 +9385,7 @@ type Outage struct {
 
 func (x *Outage) Reset() {
 	*x = Outage{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[91]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9269,7 +9397,7 @@ func (x *Outage) String() string {
 func (*Outage) ProtoMessage() {}
 
 func (x *Outage) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[91]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9282,7 +9410,7 @@ func (x *Outage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Outage.ProtoReflect.Descriptor instead.
 func (*Outage) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{91}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *Outage) GetName() string {
@@ -9331,7 +9459,7 @@ type SplitLoad struct {
 
 func (x *SplitLoad) Reset() {
 	*x = SplitLoad{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[92]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9343,7 +9471,7 @@ func (x *SplitLoad) String() string {
 func (*SplitLoad) ProtoMessage() {}
 
 func (x *SplitLoad) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[92]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9356,7 +9484,7 @@ func (x *SplitLoad) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SplitLoad.ProtoReflect.Descriptor instead.
 func (*SplitLoad) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{92}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *SplitLoad) GetSource() string {
@@ -9444,7 +9572,7 @@ type LaneLoad struct {
 
 func (x *LaneLoad) Reset() {
 	*x = LaneLoad{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[93]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9456,7 +9584,7 @@ func (x *LaneLoad) String() string {
 func (*LaneLoad) ProtoMessage() {}
 
 func (x *LaneLoad) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[93]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9469,7 +9597,7 @@ func (x *LaneLoad) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LaneLoad.ProtoReflect.Descriptor instead.
 func (*LaneLoad) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{93}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *LaneLoad) GetStage() uint32 {
@@ -9568,7 +9696,7 @@ type OperatorLoad struct {
 
 func (x *OperatorLoad) Reset() {
 	*x = OperatorLoad{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[94]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9580,7 +9708,7 @@ func (x *OperatorLoad) String() string {
 func (*OperatorLoad) ProtoMessage() {}
 
 func (x *OperatorLoad) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[94]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9593,7 +9721,7 @@ func (x *OperatorLoad) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OperatorLoad.ProtoReflect.Descriptor instead.
 func (*OperatorLoad) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{94}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *OperatorLoad) GetName() string {
@@ -9622,7 +9750,7 @@ type Failed struct {
 
 func (x *Failed) Reset() {
 	*x = Failed{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[95]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9634,7 +9762,7 @@ func (x *Failed) String() string {
 func (*Failed) ProtoMessage() {}
 
 func (x *Failed) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[95]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9647,7 +9775,7 @@ func (x *Failed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Failed.ProtoReflect.Descriptor instead.
 func (*Failed) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{95}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *Failed) GetError() string {
@@ -9752,7 +9880,7 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\afailure\x18\x05 \x01(\v2\".sabot.checkpoint.v1.ResultFailureR\afailure\x12\x1a\n" +
 	"\bfailures\x18\x06 \x01(\rR\bfailures\x12\x1b\n" +
 	"\tfailed_us\x18\a \x01(\x03R\bfailedUs\x12\x16\n" +
-	"\x06mirror\x18\b \x01(\tR\x06mirror\"\xc4\x02\n" +
+	"\x06mirror\x18\b \x01(\tR\x06mirror\"\xe2\x02\n" +
 	"\rResultFailure\x12\x14\n" +
 	"\x05error\x18\x01 \x01(\tR\x05error\x12:\n" +
 	"\x05cause\x18\x02 \x01(\x0e2$.sabot.checkpoint.v1.Rejection.CauseR\x05cause\x12\x1e\n" +
@@ -9764,7 +9892,8 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\x04rows\x18\x06 \x01(\v2!.sabot.checkpoint.v1.ReplacedViewR\x04rows\x12:\n" +
 	"\x06inputs\x18\a \x03(\v2\".sabot.checkpoint.v1.RequiredInputR\x06inputs\x12\x1f\n" +
 	"\vloses_input\x18\b \x01(\bR\n" +
-	"losesInput\"C\n" +
+	"losesInput\x12\x1c\n" +
+	"\tsavepoint\x18\t \x01(\tR\tsavepoint\"C\n" +
 	"\rRequiredInput\x12\x1a\n" +
 	"\blocation\x18\x01 \x01(\tR\blocation\x12\x16\n" +
 	"\x06splits\x18\x02 \x03(\tR\x06splits\"\xcb\x01\n" +
@@ -9803,7 +9932,7 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\x05waits\x18\x03 \x01(\bR\x05waits\"+\n" +
 	"\tHashRange\x12\x0e\n" +
 	"\x02lo\x18\x01 \x01(\x04R\x02lo\x12\x0e\n" +
-	"\x02hi\x18\x02 \x01(\x04R\x02hi\"\xe3\x01\n" +
+	"\x02hi\x18\x02 \x01(\x04R\x02hi\"\x9c\x02\n" +
 	"\fReplacedView\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\fR\x04node\x120\n" +
@@ -9811,7 +9940,8 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\x05stage\x18\x04 \x01(\v2\x1a.sabot.checkpoint.v1.StageR\x05stage\x12\x14\n" +
 	"\x05epoch\x18\x05 \x01(\x04R\x05epoch\x12!\n" +
 	"\fcommitted_us\x18\x06 \x01(\x03R\vcommittedUs\x12\x0e\n" +
-	"\x02id\x18\a \x01(\x06R\x02id\"\xcd\x02\n" +
+	"\x02id\x18\a \x01(\x06R\x02id\x127\n" +
+	"\aomitted\x18\b \x01(\v2\x1d.sabot.checkpoint.v1.OmissionR\aomitted\"\xcd\x02\n" +
 	"\n" +
 	"Definition\x12\x12\n" +
 	"\x04plan\x18\x01 \x01(\fR\x04plan\x122\n" +
@@ -10196,7 +10326,7 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\x05group\x18\x04 \x01(\rR\x05group\x12\x14\n" +
 	"\x05range\x18\x05 \x01(\tR\x05range\x12\x19\n" +
 	"\achanges\x18\xe6\x01 \x01(\bR\achanges\x12\x13\n" +
-	"\x04held\x18\xe7\x01 \x01(\bR\x04held\"\xf3\x06\n" +
+	"\x04held\x18\xe7\x01 \x01(\bR\x04held\"\xaa\b\n" +
 	"\x0eOperatorCounts\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x17\n" +
 	"\arows_in\x18\x02 \x01(\x03R\x06rowsIn\x12\x19\n" +
@@ -10222,12 +10352,22 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\aschemas\x18\xae\x02 \x03(\v2\x1e.sabot.checkpoint.v1.SchemaUseR\aschemas\x12<\n" +
 	"\aremoved\x18\xaf\x02 \x03(\v2!.sabot.checkpoint.v1.UnknownFieldR\aremoved\x127\n" +
 	"\x06labels\x18\xb0\x02 \x03(\v2\x1e.sabot.checkpoint.v1.EnumLabelR\x06labels\x12.\n" +
-	"\x11rejected_in_a_row\x18_ \x01(\x03H\x02R\x0erejectedInARow\x88\x01\x01B\f\n" +
+	"\x11rejected_in_a_row\x18_ \x01(\x03H\x02R\x0erejectedInARow\x88\x01\x01\x12\x13\n" +
+	"\x04gaps\x18\xb1\x02 \x01(\x03R\x04gaps\x12<\n" +
+	"\tinherited\x18\xb2\x02 \x01(\v2\x1d.sabot.checkpoint.v1.OmissionR\tinherited\x12E\n" +
+	"\x0enext_inherited\x18\xb3\x02 \x01(\v2\x1d.sabot.checkpoint.v1.OmissionR\rnextInherited\x12\x1b\n" +
+	"\brepaired\x18\xb4\x02 \x01(\x04R\brepairedB\f\n" +
 	"\n" +
 	"_latest_usB\f\n" +
 	"\n" +
 	"_closed_usB\x14\n" +
-	"\x12_rejected_in_a_row\"5\n" +
+	"\x12_rejected_in_a_row\"|\n" +
+	"\bOmission\x12\x12\n" +
+	"\x04rows\x18\x01 \x01(\x03R\x04rows\x12\x16\n" +
+	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x12\n" +
+	"\x04late\x18\x03 \x01(\x03R\x04late\x12\x12\n" +
+	"\x04gaps\x18\x04 \x01(\x03R\x04gaps\x12\x1c\n" +
+	"\tuncertain\x18\x05 \x01(\bR\tuncertain\"5\n" +
 	"\tEnumLabel\x12\x12\n" +
 	"\x04type\x18\x01 \x01(\tR\x04type\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\fR\x05value\"\x9d\x01\n" +
@@ -10622,7 +10762,7 @@ func file_checkpoint_pb_checkpoint_proto_rawDescGZIP() []byte {
 }
 
 var file_checkpoint_pb_checkpoint_proto_enumTypes = make([]protoimpl.EnumInfo, 6)
-var file_checkpoint_pb_checkpoint_proto_msgTypes = make([]protoimpl.MessageInfo, 99)
+var file_checkpoint_pb_checkpoint_proto_msgTypes = make([]protoimpl.MessageInfo, 100)
 var file_checkpoint_pb_checkpoint_proto_goTypes = []any{
 	(Evolution)(0),            // 0: sabot.checkpoint.v1.Evolution
 	(Role)(0),                 // 1: sabot.checkpoint.v1.Role
@@ -10681,54 +10821,55 @@ var file_checkpoint_pb_checkpoint_proto_goTypes = []any{
 	(*Section)(nil),           // 54: sabot.checkpoint.v1.Section
 	(*DeadSection)(nil),       // 55: sabot.checkpoint.v1.DeadSection
 	(*OperatorCounts)(nil),    // 56: sabot.checkpoint.v1.OperatorCounts
-	(*EnumLabel)(nil),         // 57: sabot.checkpoint.v1.EnumLabel
-	(*FailingRows)(nil),       // 58: sabot.checkpoint.v1.FailingRows
-	(*FailureCause)(nil),      // 59: sabot.checkpoint.v1.FailureCause
-	(*UnknownField)(nil),      // 60: sabot.checkpoint.v1.UnknownField
-	(*Report)(nil),            // 61: sabot.checkpoint.v1.Report
-	(*ReportLog)(nil),         // 62: sabot.checkpoint.v1.ReportLog
-	(*LogMerge)(nil),          // 63: sabot.checkpoint.v1.LogMerge
-	(*ReportSplit)(nil),       // 64: sabot.checkpoint.v1.ReportSplit
-	(*ReportPartition)(nil),   // 65: sabot.checkpoint.v1.ReportPartition
-	(*Expiry)(nil),            // 66: sabot.checkpoint.v1.Expiry
-	(*ReportOutput)(nil),      // 67: sabot.checkpoint.v1.ReportOutput
-	(*SectionCompaction)(nil), // 68: sabot.checkpoint.v1.SectionCompaction
-	(*OutputKey)(nil),         // 69: sabot.checkpoint.v1.OutputKey
-	(*Replay)(nil),            // 70: sabot.checkpoint.v1.Replay
-	(*SnapshotRange)(nil),     // 71: sabot.checkpoint.v1.SnapshotRange
-	(*VoidOutputs)(nil),       // 72: sabot.checkpoint.v1.VoidOutputs
-	(*DeadKey)(nil),           // 73: sabot.checkpoint.v1.DeadKey
-	(*Compaction)(nil),        // 74: sabot.checkpoint.v1.Compaction
-	(*ToWorker)(nil),          // 75: sabot.checkpoint.v1.ToWorker
-	(*Round)(nil),             // 76: sabot.checkpoint.v1.Round
-	(*Assignment)(nil),        // 77: sabot.checkpoint.v1.Assignment
-	(*Snapshot)(nil),          // 78: sabot.checkpoint.v1.Snapshot
-	(*Committed)(nil),         // 79: sabot.checkpoint.v1.Committed
-	(*Notice)(nil),            // 80: sabot.checkpoint.v1.Notice
-	(*ShuffleBlock)(nil),      // 81: sabot.checkpoint.v1.ShuffleBlock
-	(*InputProgress)(nil),     // 82: sabot.checkpoint.v1.InputProgress
-	(*TimeSummary)(nil),       // 83: sabot.checkpoint.v1.TimeSummary
-	(*Consumed)(nil),          // 84: sabot.checkpoint.v1.Consumed
-	(*CompactionTask)(nil),    // 85: sabot.checkpoint.v1.CompactionTask
-	(*Stop)(nil),              // 86: sabot.checkpoint.v1.Stop
-	(*FromWorker)(nil),        // 87: sabot.checkpoint.v1.FromWorker
-	(*Part)(nil),              // 88: sabot.checkpoint.v1.Part
-	(*Leave)(nil),             // 89: sabot.checkpoint.v1.Leave
-	(*Register)(nil),          // 90: sabot.checkpoint.v1.Register
-	(*Progress)(nil),          // 91: sabot.checkpoint.v1.Progress
-	(*Rejection)(nil),         // 92: sabot.checkpoint.v1.Rejection
-	(*Load)(nil),              // 93: sabot.checkpoint.v1.Load
-	(*RetainedLog)(nil),       // 94: sabot.checkpoint.v1.RetainedLog
-	(*KeySample)(nil),         // 95: sabot.checkpoint.v1.KeySample
-	(*KeyShare)(nil),          // 96: sabot.checkpoint.v1.KeyShare
-	(*Outage)(nil),            // 97: sabot.checkpoint.v1.Outage
-	(*SplitLoad)(nil),         // 98: sabot.checkpoint.v1.SplitLoad
-	(*LaneLoad)(nil),          // 99: sabot.checkpoint.v1.LaneLoad
-	(*OperatorLoad)(nil),      // 100: sabot.checkpoint.v1.OperatorLoad
-	(*Failed)(nil),            // 101: sabot.checkpoint.v1.Failed
-	nil,                       // 102: sabot.checkpoint.v1.Definition.SchemasEntry
-	nil,                       // 103: sabot.checkpoint.v1.Report.CaughtUpEntry
-	nil,                       // 104: sabot.checkpoint.v1.Register.ListenersEntry
+	(*Omission)(nil),          // 57: sabot.checkpoint.v1.Omission
+	(*EnumLabel)(nil),         // 58: sabot.checkpoint.v1.EnumLabel
+	(*FailingRows)(nil),       // 59: sabot.checkpoint.v1.FailingRows
+	(*FailureCause)(nil),      // 60: sabot.checkpoint.v1.FailureCause
+	(*UnknownField)(nil),      // 61: sabot.checkpoint.v1.UnknownField
+	(*Report)(nil),            // 62: sabot.checkpoint.v1.Report
+	(*ReportLog)(nil),         // 63: sabot.checkpoint.v1.ReportLog
+	(*LogMerge)(nil),          // 64: sabot.checkpoint.v1.LogMerge
+	(*ReportSplit)(nil),       // 65: sabot.checkpoint.v1.ReportSplit
+	(*ReportPartition)(nil),   // 66: sabot.checkpoint.v1.ReportPartition
+	(*Expiry)(nil),            // 67: sabot.checkpoint.v1.Expiry
+	(*ReportOutput)(nil),      // 68: sabot.checkpoint.v1.ReportOutput
+	(*SectionCompaction)(nil), // 69: sabot.checkpoint.v1.SectionCompaction
+	(*OutputKey)(nil),         // 70: sabot.checkpoint.v1.OutputKey
+	(*Replay)(nil),            // 71: sabot.checkpoint.v1.Replay
+	(*SnapshotRange)(nil),     // 72: sabot.checkpoint.v1.SnapshotRange
+	(*VoidOutputs)(nil),       // 73: sabot.checkpoint.v1.VoidOutputs
+	(*DeadKey)(nil),           // 74: sabot.checkpoint.v1.DeadKey
+	(*Compaction)(nil),        // 75: sabot.checkpoint.v1.Compaction
+	(*ToWorker)(nil),          // 76: sabot.checkpoint.v1.ToWorker
+	(*Round)(nil),             // 77: sabot.checkpoint.v1.Round
+	(*Assignment)(nil),        // 78: sabot.checkpoint.v1.Assignment
+	(*Snapshot)(nil),          // 79: sabot.checkpoint.v1.Snapshot
+	(*Committed)(nil),         // 80: sabot.checkpoint.v1.Committed
+	(*Notice)(nil),            // 81: sabot.checkpoint.v1.Notice
+	(*ShuffleBlock)(nil),      // 82: sabot.checkpoint.v1.ShuffleBlock
+	(*InputProgress)(nil),     // 83: sabot.checkpoint.v1.InputProgress
+	(*TimeSummary)(nil),       // 84: sabot.checkpoint.v1.TimeSummary
+	(*Consumed)(nil),          // 85: sabot.checkpoint.v1.Consumed
+	(*CompactionTask)(nil),    // 86: sabot.checkpoint.v1.CompactionTask
+	(*Stop)(nil),              // 87: sabot.checkpoint.v1.Stop
+	(*FromWorker)(nil),        // 88: sabot.checkpoint.v1.FromWorker
+	(*Part)(nil),              // 89: sabot.checkpoint.v1.Part
+	(*Leave)(nil),             // 90: sabot.checkpoint.v1.Leave
+	(*Register)(nil),          // 91: sabot.checkpoint.v1.Register
+	(*Progress)(nil),          // 92: sabot.checkpoint.v1.Progress
+	(*Rejection)(nil),         // 93: sabot.checkpoint.v1.Rejection
+	(*Load)(nil),              // 94: sabot.checkpoint.v1.Load
+	(*RetainedLog)(nil),       // 95: sabot.checkpoint.v1.RetainedLog
+	(*KeySample)(nil),         // 96: sabot.checkpoint.v1.KeySample
+	(*KeyShare)(nil),          // 97: sabot.checkpoint.v1.KeyShare
+	(*Outage)(nil),            // 98: sabot.checkpoint.v1.Outage
+	(*SplitLoad)(nil),         // 99: sabot.checkpoint.v1.SplitLoad
+	(*LaneLoad)(nil),          // 100: sabot.checkpoint.v1.LaneLoad
+	(*OperatorLoad)(nil),      // 101: sabot.checkpoint.v1.OperatorLoad
+	(*Failed)(nil),            // 102: sabot.checkpoint.v1.Failed
+	nil,                       // 103: sabot.checkpoint.v1.Definition.SchemasEntry
+	nil,                       // 104: sabot.checkpoint.v1.Report.CaughtUpEntry
+	nil,                       // 105: sabot.checkpoint.v1.Register.ListenersEntry
 }
 var file_checkpoint_pb_checkpoint_proto_depIdxs = []int32{
 	43,  // 0: sabot.checkpoint.v1.Manifest.sources:type_name -> sabot.checkpoint.v1.Source
@@ -10742,12 +10883,12 @@ var file_checkpoint_pb_checkpoint_proto_depIdxs = []int32{
 	35,  // 8: sabot.checkpoint.v1.Manifest.tables:type_name -> sabot.checkpoint.v1.Table
 	31,  // 9: sabot.checkpoint.v1.Manifest.described:type_name -> sabot.checkpoint.v1.Described
 	32,  // 10: sabot.checkpoint.v1.Manifest.history:type_name -> sabot.checkpoint.v1.History
-	72,  // 11: sabot.checkpoint.v1.Manifest.void_outputs:type_name -> sabot.checkpoint.v1.VoidOutputs
+	73,  // 11: sabot.checkpoint.v1.Manifest.void_outputs:type_name -> sabot.checkpoint.v1.VoidOutputs
 	26,  // 12: sabot.checkpoint.v1.Manifest.suspended:type_name -> sabot.checkpoint.v1.Suspended
 	27,  // 13: sabot.checkpoint.v1.Manifest.incidents:type_name -> sabot.checkpoint.v1.Incident
 	29,  // 14: sabot.checkpoint.v1.Manifest.latest:type_name -> sabot.checkpoint.v1.LatestRows
-	70,  // 15: sabot.checkpoint.v1.Manifest.replay:type_name -> sabot.checkpoint.v1.Replay
-	71,  // 16: sabot.checkpoint.v1.Manifest.undone:type_name -> sabot.checkpoint.v1.SnapshotRange
+	71,  // 15: sabot.checkpoint.v1.Manifest.replay:type_name -> sabot.checkpoint.v1.Replay
+	72,  // 16: sabot.checkpoint.v1.Manifest.undone:type_name -> sabot.checkpoint.v1.SnapshotRange
 	23,  // 17: sabot.checkpoint.v1.Manifest.held:type_name -> sabot.checkpoint.v1.HeldViews
 	21,  // 18: sabot.checkpoint.v1.Manifest.recovery:type_name -> sabot.checkpoint.v1.Recovery
 	22,  // 19: sabot.checkpoint.v1.Manifest.damage:type_name -> sabot.checkpoint.v1.Damage
@@ -10768,121 +10909,124 @@ var file_checkpoint_pb_checkpoint_proto_depIdxs = []int32{
 	15,  // 34: sabot.checkpoint.v1.Backfill.ranges:type_name -> sabot.checkpoint.v1.HashRange
 	35,  // 35: sabot.checkpoint.v1.ReplacedView.table:type_name -> sabot.checkpoint.v1.Table
 	49,  // 36: sabot.checkpoint.v1.ReplacedView.stage:type_name -> sabot.checkpoint.v1.Stage
-	35,  // 37: sabot.checkpoint.v1.Definition.tables:type_name -> sabot.checkpoint.v1.Table
-	31,  // 38: sabot.checkpoint.v1.Definition.described:type_name -> sabot.checkpoint.v1.Described
-	102, // 39: sabot.checkpoint.v1.Definition.schemas:type_name -> sabot.checkpoint.v1.Definition.SchemasEntry
-	7,   // 40: sabot.checkpoint.v1.Definition.results:type_name -> sabot.checkpoint.v1.Result
-	49,  // 41: sabot.checkpoint.v1.HeldViews.stages:type_name -> sabot.checkpoint.v1.Stage
-	25,  // 42: sabot.checkpoint.v1.ViewLog.pieces:type_name -> sabot.checkpoint.v1.LogPiece
-	54,  // 43: sabot.checkpoint.v1.LogPiece.section:type_name -> sabot.checkpoint.v1.Section
-	43,  // 44: sabot.checkpoint.v1.Suspended.source:type_name -> sabot.checkpoint.v1.Source
-	53,  // 45: sabot.checkpoint.v1.Suspended.outputs:type_name -> sabot.checkpoint.v1.Output
-	4,   // 46: sabot.checkpoint.v1.Incident.kind:type_name -> sabot.checkpoint.v1.Incident.Kind
-	27,  // 47: sabot.checkpoint.v1.Failures.incidents:type_name -> sabot.checkpoint.v1.Incident
-	30,  // 48: sabot.checkpoint.v1.LatestRows.rows:type_name -> sabot.checkpoint.v1.DisplayRow
-	33,  // 49: sabot.checkpoint.v1.History.samples:type_name -> sabot.checkpoint.v1.Sample
-	34,  // 50: sabot.checkpoint.v1.Sample.slowest:type_name -> sabot.checkpoint.v1.SnapshotTimes
-	39,  // 51: sabot.checkpoint.v1.Table.key:type_name -> sabot.checkpoint.v1.Column
-	39,  // 52: sabot.checkpoint.v1.Table.columns:type_name -> sabot.checkpoint.v1.Column
-	37,  // 53: sabot.checkpoint.v1.Table.terms:type_name -> sabot.checkpoint.v1.Term
-	38,  // 54: sabot.checkpoint.v1.Table.timers:type_name -> sabot.checkpoint.v1.Timer
-	0,   // 55: sabot.checkpoint.v1.Table.evolution:type_name -> sabot.checkpoint.v1.Evolution
-	36,  // 56: sabot.checkpoint.v1.Table.groups:type_name -> sabot.checkpoint.v1.SharedGroups
-	35,  // 57: sabot.checkpoint.v1.SharedGroups.table:type_name -> sabot.checkpoint.v1.Table
-	1,   // 58: sabot.checkpoint.v1.Column.role:type_name -> sabot.checkpoint.v1.Role
-	40,  // 59: sabot.checkpoint.v1.Column.aggregate:type_name -> sabot.checkpoint.v1.Aggregate
-	2,   // 60: sabot.checkpoint.v1.Pin.kind:type_name -> sabot.checkpoint.v1.PinKind
-	47,  // 61: sabot.checkpoint.v1.Source.splits:type_name -> sabot.checkpoint.v1.Split
-	46,  // 62: sabot.checkpoint.v1.Source.archive:type_name -> sabot.checkpoint.v1.Archive
-	45,  // 63: sabot.checkpoint.v1.Source.presences:type_name -> sabot.checkpoint.v1.ColumnPresence
-	44,  // 64: sabot.checkpoint.v1.Source.schemas:type_name -> sabot.checkpoint.v1.SchemaUse
-	48,  // 65: sabot.checkpoint.v1.Source.ahead:type_name -> sabot.checkpoint.v1.PendingWatermarks
-	54,  // 66: sabot.checkpoint.v1.Archive.ids:type_name -> sabot.checkpoint.v1.Section
-	3,   // 67: sabot.checkpoint.v1.Split.copy:type_name -> sabot.checkpoint.v1.TableCopy
-	48,  // 68: sabot.checkpoint.v1.Split.ahead:type_name -> sabot.checkpoint.v1.PendingWatermarks
-	51,  // 69: sabot.checkpoint.v1.Split.state:type_name -> sabot.checkpoint.v1.Reference
-	50,  // 70: sabot.checkpoint.v1.Stage.partitions:type_name -> sabot.checkpoint.v1.Partition
-	51,  // 71: sabot.checkpoint.v1.Partition.refs:type_name -> sabot.checkpoint.v1.Reference
-	54,  // 72: sabot.checkpoint.v1.Output.sections:type_name -> sabot.checkpoint.v1.Section
-	51,  // 73: sabot.checkpoint.v1.Output.result:type_name -> sabot.checkpoint.v1.Reference
-	54,  // 74: sabot.checkpoint.v1.DeadSection.section:type_name -> sabot.checkpoint.v1.Section
-	60,  // 75: sabot.checkpoint.v1.OperatorCounts.unknown:type_name -> sabot.checkpoint.v1.UnknownField
-	58,  // 76: sabot.checkpoint.v1.OperatorCounts.failures:type_name -> sabot.checkpoint.v1.FailingRows
-	45,  // 77: sabot.checkpoint.v1.OperatorCounts.presences:type_name -> sabot.checkpoint.v1.ColumnPresence
-	44,  // 78: sabot.checkpoint.v1.OperatorCounts.schemas:type_name -> sabot.checkpoint.v1.SchemaUse
-	60,  // 79: sabot.checkpoint.v1.OperatorCounts.removed:type_name -> sabot.checkpoint.v1.UnknownField
-	57,  // 80: sabot.checkpoint.v1.OperatorCounts.labels:type_name -> sabot.checkpoint.v1.EnumLabel
-	59,  // 81: sabot.checkpoint.v1.FailingRows.current:type_name -> sabot.checkpoint.v1.FailureCause
-	59,  // 82: sabot.checkpoint.v1.FailingRows.changes:type_name -> sabot.checkpoint.v1.FailureCause
-	42,  // 83: sabot.checkpoint.v1.Report.objects:type_name -> sabot.checkpoint.v1.Object
-	64,  // 84: sabot.checkpoint.v1.Report.splits:type_name -> sabot.checkpoint.v1.ReportSplit
-	65,  // 85: sabot.checkpoint.v1.Report.partitions:type_name -> sabot.checkpoint.v1.ReportPartition
-	74,  // 86: sabot.checkpoint.v1.Report.compactions:type_name -> sabot.checkpoint.v1.Compaction
-	67,  // 87: sabot.checkpoint.v1.Report.outputs:type_name -> sabot.checkpoint.v1.ReportOutput
-	69,  // 88: sabot.checkpoint.v1.Report.published:type_name -> sabot.checkpoint.v1.OutputKey
-	56,  // 89: sabot.checkpoint.v1.Report.operators:type_name -> sabot.checkpoint.v1.OperatorCounts
-	55,  // 90: sabot.checkpoint.v1.Report.dead_sections:type_name -> sabot.checkpoint.v1.DeadSection
-	73,  // 91: sabot.checkpoint.v1.Report.dead_written:type_name -> sabot.checkpoint.v1.DeadKey
-	70,  // 92: sabot.checkpoint.v1.Report.replay_from:type_name -> sabot.checkpoint.v1.Replay
-	70,  // 93: sabot.checkpoint.v1.Report.replay_to:type_name -> sabot.checkpoint.v1.Replay
-	29,  // 94: sabot.checkpoint.v1.Report.latest:type_name -> sabot.checkpoint.v1.LatestRows
-	34,  // 95: sabot.checkpoint.v1.Report.times:type_name -> sabot.checkpoint.v1.SnapshotTimes
-	68,  // 96: sabot.checkpoint.v1.Report.section_compactions:type_name -> sabot.checkpoint.v1.SectionCompaction
-	14,  // 97: sabot.checkpoint.v1.Report.backfills:type_name -> sabot.checkpoint.v1.Backfill
-	103, // 98: sabot.checkpoint.v1.Report.caught_up:type_name -> sabot.checkpoint.v1.Report.CaughtUpEntry
-	62,  // 99: sabot.checkpoint.v1.Report.logs:type_name -> sabot.checkpoint.v1.ReportLog
-	63,  // 100: sabot.checkpoint.v1.Report.log_merges:type_name -> sabot.checkpoint.v1.LogMerge
-	54,  // 101: sabot.checkpoint.v1.ReportLog.sections:type_name -> sabot.checkpoint.v1.Section
-	54,  // 102: sabot.checkpoint.v1.LogMerge.result:type_name -> sabot.checkpoint.v1.Section
-	48,  // 103: sabot.checkpoint.v1.ReportSplit.ahead:type_name -> sabot.checkpoint.v1.PendingWatermarks
-	51,  // 104: sabot.checkpoint.v1.ReportSplit.state:type_name -> sabot.checkpoint.v1.Reference
-	51,  // 105: sabot.checkpoint.v1.ReportPartition.refs:type_name -> sabot.checkpoint.v1.Reference
-	66,  // 106: sabot.checkpoint.v1.ReportPartition.expired:type_name -> sabot.checkpoint.v1.Expiry
-	69,  // 107: sabot.checkpoint.v1.ReportOutput.key:type_name -> sabot.checkpoint.v1.OutputKey
-	54,  // 108: sabot.checkpoint.v1.ReportOutput.sections:type_name -> sabot.checkpoint.v1.Section
-	69,  // 109: sabot.checkpoint.v1.SectionCompaction.output:type_name -> sabot.checkpoint.v1.OutputKey
-	54,  // 110: sabot.checkpoint.v1.SectionCompaction.result:type_name -> sabot.checkpoint.v1.Section
-	51,  // 111: sabot.checkpoint.v1.Compaction.inputs:type_name -> sabot.checkpoint.v1.Reference
-	51,  // 112: sabot.checkpoint.v1.Compaction.outputs:type_name -> sabot.checkpoint.v1.Reference
-	77,  // 113: sabot.checkpoint.v1.ToWorker.assignment:type_name -> sabot.checkpoint.v1.Assignment
-	78,  // 114: sabot.checkpoint.v1.ToWorker.snapshot:type_name -> sabot.checkpoint.v1.Snapshot
-	79,  // 115: sabot.checkpoint.v1.ToWorker.committed:type_name -> sabot.checkpoint.v1.Committed
-	85,  // 116: sabot.checkpoint.v1.ToWorker.compaction:type_name -> sabot.checkpoint.v1.CompactionTask
-	86,  // 117: sabot.checkpoint.v1.ToWorker.stop:type_name -> sabot.checkpoint.v1.Stop
-	80,  // 118: sabot.checkpoint.v1.ToWorker.notice:type_name -> sabot.checkpoint.v1.Notice
-	84,  // 119: sabot.checkpoint.v1.ToWorker.released:type_name -> sabot.checkpoint.v1.Consumed
-	76,  // 120: sabot.checkpoint.v1.ToWorker.round:type_name -> sabot.checkpoint.v1.Round
-	6,   // 121: sabot.checkpoint.v1.Assignment.manifest:type_name -> sabot.checkpoint.v1.Manifest
-	6,   // 122: sabot.checkpoint.v1.Committed.manifest:type_name -> sabot.checkpoint.v1.Manifest
-	81,  // 123: sabot.checkpoint.v1.Notice.blocks:type_name -> sabot.checkpoint.v1.ShuffleBlock
-	82,  // 124: sabot.checkpoint.v1.Notice.progress:type_name -> sabot.checkpoint.v1.InputProgress
-	83,  // 125: sabot.checkpoint.v1.InputProgress.summaries:type_name -> sabot.checkpoint.v1.TimeSummary
-	74,  // 126: sabot.checkpoint.v1.CompactionTask.compaction:type_name -> sabot.checkpoint.v1.Compaction
-	42,  // 127: sabot.checkpoint.v1.CompactionTask.objects:type_name -> sabot.checkpoint.v1.Object
-	90,  // 128: sabot.checkpoint.v1.FromWorker.register:type_name -> sabot.checkpoint.v1.Register
-	91,  // 129: sabot.checkpoint.v1.FromWorker.progress:type_name -> sabot.checkpoint.v1.Progress
-	61,  // 130: sabot.checkpoint.v1.FromWorker.report:type_name -> sabot.checkpoint.v1.Report
-	101, // 131: sabot.checkpoint.v1.FromWorker.failed:type_name -> sabot.checkpoint.v1.Failed
-	89,  // 132: sabot.checkpoint.v1.FromWorker.leave:type_name -> sabot.checkpoint.v1.Leave
-	88,  // 133: sabot.checkpoint.v1.FromWorker.part:type_name -> sabot.checkpoint.v1.Part
-	80,  // 134: sabot.checkpoint.v1.FromWorker.notice:type_name -> sabot.checkpoint.v1.Notice
-	84,  // 135: sabot.checkpoint.v1.FromWorker.consumed:type_name -> sabot.checkpoint.v1.Consumed
-	104, // 136: sabot.checkpoint.v1.Register.listeners:type_name -> sabot.checkpoint.v1.Register.ListenersEntry
-	93,  // 137: sabot.checkpoint.v1.Progress.load:type_name -> sabot.checkpoint.v1.Load
-	5,   // 138: sabot.checkpoint.v1.Rejection.cause:type_name -> sabot.checkpoint.v1.Rejection.Cause
-	98,  // 139: sabot.checkpoint.v1.Load.splits:type_name -> sabot.checkpoint.v1.SplitLoad
-	99,  // 140: sabot.checkpoint.v1.Load.lanes:type_name -> sabot.checkpoint.v1.LaneLoad
-	97,  // 141: sabot.checkpoint.v1.Load.outages:type_name -> sabot.checkpoint.v1.Outage
-	95,  // 142: sabot.checkpoint.v1.Load.key_samples:type_name -> sabot.checkpoint.v1.KeySample
-	94,  // 143: sabot.checkpoint.v1.Load.retained_logs:type_name -> sabot.checkpoint.v1.RetainedLog
-	96,  // 144: sabot.checkpoint.v1.KeySample.keys:type_name -> sabot.checkpoint.v1.KeyShare
-	100, // 145: sabot.checkpoint.v1.LaneLoad.operators:type_name -> sabot.checkpoint.v1.OperatorLoad
-	92,  // 146: sabot.checkpoint.v1.Failed.rejections:type_name -> sabot.checkpoint.v1.Rejection
-	147, // [147:147] is the sub-list for method output_type
-	147, // [147:147] is the sub-list for method input_type
-	147, // [147:147] is the sub-list for extension type_name
-	147, // [147:147] is the sub-list for extension extendee
-	0,   // [0:147] is the sub-list for field type_name
+	57,  // 37: sabot.checkpoint.v1.ReplacedView.omitted:type_name -> sabot.checkpoint.v1.Omission
+	35,  // 38: sabot.checkpoint.v1.Definition.tables:type_name -> sabot.checkpoint.v1.Table
+	31,  // 39: sabot.checkpoint.v1.Definition.described:type_name -> sabot.checkpoint.v1.Described
+	103, // 40: sabot.checkpoint.v1.Definition.schemas:type_name -> sabot.checkpoint.v1.Definition.SchemasEntry
+	7,   // 41: sabot.checkpoint.v1.Definition.results:type_name -> sabot.checkpoint.v1.Result
+	49,  // 42: sabot.checkpoint.v1.HeldViews.stages:type_name -> sabot.checkpoint.v1.Stage
+	25,  // 43: sabot.checkpoint.v1.ViewLog.pieces:type_name -> sabot.checkpoint.v1.LogPiece
+	54,  // 44: sabot.checkpoint.v1.LogPiece.section:type_name -> sabot.checkpoint.v1.Section
+	43,  // 45: sabot.checkpoint.v1.Suspended.source:type_name -> sabot.checkpoint.v1.Source
+	53,  // 46: sabot.checkpoint.v1.Suspended.outputs:type_name -> sabot.checkpoint.v1.Output
+	4,   // 47: sabot.checkpoint.v1.Incident.kind:type_name -> sabot.checkpoint.v1.Incident.Kind
+	27,  // 48: sabot.checkpoint.v1.Failures.incidents:type_name -> sabot.checkpoint.v1.Incident
+	30,  // 49: sabot.checkpoint.v1.LatestRows.rows:type_name -> sabot.checkpoint.v1.DisplayRow
+	33,  // 50: sabot.checkpoint.v1.History.samples:type_name -> sabot.checkpoint.v1.Sample
+	34,  // 51: sabot.checkpoint.v1.Sample.slowest:type_name -> sabot.checkpoint.v1.SnapshotTimes
+	39,  // 52: sabot.checkpoint.v1.Table.key:type_name -> sabot.checkpoint.v1.Column
+	39,  // 53: sabot.checkpoint.v1.Table.columns:type_name -> sabot.checkpoint.v1.Column
+	37,  // 54: sabot.checkpoint.v1.Table.terms:type_name -> sabot.checkpoint.v1.Term
+	38,  // 55: sabot.checkpoint.v1.Table.timers:type_name -> sabot.checkpoint.v1.Timer
+	0,   // 56: sabot.checkpoint.v1.Table.evolution:type_name -> sabot.checkpoint.v1.Evolution
+	36,  // 57: sabot.checkpoint.v1.Table.groups:type_name -> sabot.checkpoint.v1.SharedGroups
+	35,  // 58: sabot.checkpoint.v1.SharedGroups.table:type_name -> sabot.checkpoint.v1.Table
+	1,   // 59: sabot.checkpoint.v1.Column.role:type_name -> sabot.checkpoint.v1.Role
+	40,  // 60: sabot.checkpoint.v1.Column.aggregate:type_name -> sabot.checkpoint.v1.Aggregate
+	2,   // 61: sabot.checkpoint.v1.Pin.kind:type_name -> sabot.checkpoint.v1.PinKind
+	47,  // 62: sabot.checkpoint.v1.Source.splits:type_name -> sabot.checkpoint.v1.Split
+	46,  // 63: sabot.checkpoint.v1.Source.archive:type_name -> sabot.checkpoint.v1.Archive
+	45,  // 64: sabot.checkpoint.v1.Source.presences:type_name -> sabot.checkpoint.v1.ColumnPresence
+	44,  // 65: sabot.checkpoint.v1.Source.schemas:type_name -> sabot.checkpoint.v1.SchemaUse
+	48,  // 66: sabot.checkpoint.v1.Source.ahead:type_name -> sabot.checkpoint.v1.PendingWatermarks
+	54,  // 67: sabot.checkpoint.v1.Archive.ids:type_name -> sabot.checkpoint.v1.Section
+	3,   // 68: sabot.checkpoint.v1.Split.copy:type_name -> sabot.checkpoint.v1.TableCopy
+	48,  // 69: sabot.checkpoint.v1.Split.ahead:type_name -> sabot.checkpoint.v1.PendingWatermarks
+	51,  // 70: sabot.checkpoint.v1.Split.state:type_name -> sabot.checkpoint.v1.Reference
+	50,  // 71: sabot.checkpoint.v1.Stage.partitions:type_name -> sabot.checkpoint.v1.Partition
+	51,  // 72: sabot.checkpoint.v1.Partition.refs:type_name -> sabot.checkpoint.v1.Reference
+	54,  // 73: sabot.checkpoint.v1.Output.sections:type_name -> sabot.checkpoint.v1.Section
+	51,  // 74: sabot.checkpoint.v1.Output.result:type_name -> sabot.checkpoint.v1.Reference
+	54,  // 75: sabot.checkpoint.v1.DeadSection.section:type_name -> sabot.checkpoint.v1.Section
+	61,  // 76: sabot.checkpoint.v1.OperatorCounts.unknown:type_name -> sabot.checkpoint.v1.UnknownField
+	59,  // 77: sabot.checkpoint.v1.OperatorCounts.failures:type_name -> sabot.checkpoint.v1.FailingRows
+	45,  // 78: sabot.checkpoint.v1.OperatorCounts.presences:type_name -> sabot.checkpoint.v1.ColumnPresence
+	44,  // 79: sabot.checkpoint.v1.OperatorCounts.schemas:type_name -> sabot.checkpoint.v1.SchemaUse
+	61,  // 80: sabot.checkpoint.v1.OperatorCounts.removed:type_name -> sabot.checkpoint.v1.UnknownField
+	58,  // 81: sabot.checkpoint.v1.OperatorCounts.labels:type_name -> sabot.checkpoint.v1.EnumLabel
+	57,  // 82: sabot.checkpoint.v1.OperatorCounts.inherited:type_name -> sabot.checkpoint.v1.Omission
+	57,  // 83: sabot.checkpoint.v1.OperatorCounts.next_inherited:type_name -> sabot.checkpoint.v1.Omission
+	60,  // 84: sabot.checkpoint.v1.FailingRows.current:type_name -> sabot.checkpoint.v1.FailureCause
+	60,  // 85: sabot.checkpoint.v1.FailingRows.changes:type_name -> sabot.checkpoint.v1.FailureCause
+	42,  // 86: sabot.checkpoint.v1.Report.objects:type_name -> sabot.checkpoint.v1.Object
+	65,  // 87: sabot.checkpoint.v1.Report.splits:type_name -> sabot.checkpoint.v1.ReportSplit
+	66,  // 88: sabot.checkpoint.v1.Report.partitions:type_name -> sabot.checkpoint.v1.ReportPartition
+	75,  // 89: sabot.checkpoint.v1.Report.compactions:type_name -> sabot.checkpoint.v1.Compaction
+	68,  // 90: sabot.checkpoint.v1.Report.outputs:type_name -> sabot.checkpoint.v1.ReportOutput
+	70,  // 91: sabot.checkpoint.v1.Report.published:type_name -> sabot.checkpoint.v1.OutputKey
+	56,  // 92: sabot.checkpoint.v1.Report.operators:type_name -> sabot.checkpoint.v1.OperatorCounts
+	55,  // 93: sabot.checkpoint.v1.Report.dead_sections:type_name -> sabot.checkpoint.v1.DeadSection
+	74,  // 94: sabot.checkpoint.v1.Report.dead_written:type_name -> sabot.checkpoint.v1.DeadKey
+	71,  // 95: sabot.checkpoint.v1.Report.replay_from:type_name -> sabot.checkpoint.v1.Replay
+	71,  // 96: sabot.checkpoint.v1.Report.replay_to:type_name -> sabot.checkpoint.v1.Replay
+	29,  // 97: sabot.checkpoint.v1.Report.latest:type_name -> sabot.checkpoint.v1.LatestRows
+	34,  // 98: sabot.checkpoint.v1.Report.times:type_name -> sabot.checkpoint.v1.SnapshotTimes
+	69,  // 99: sabot.checkpoint.v1.Report.section_compactions:type_name -> sabot.checkpoint.v1.SectionCompaction
+	14,  // 100: sabot.checkpoint.v1.Report.backfills:type_name -> sabot.checkpoint.v1.Backfill
+	104, // 101: sabot.checkpoint.v1.Report.caught_up:type_name -> sabot.checkpoint.v1.Report.CaughtUpEntry
+	63,  // 102: sabot.checkpoint.v1.Report.logs:type_name -> sabot.checkpoint.v1.ReportLog
+	64,  // 103: sabot.checkpoint.v1.Report.log_merges:type_name -> sabot.checkpoint.v1.LogMerge
+	54,  // 104: sabot.checkpoint.v1.ReportLog.sections:type_name -> sabot.checkpoint.v1.Section
+	54,  // 105: sabot.checkpoint.v1.LogMerge.result:type_name -> sabot.checkpoint.v1.Section
+	48,  // 106: sabot.checkpoint.v1.ReportSplit.ahead:type_name -> sabot.checkpoint.v1.PendingWatermarks
+	51,  // 107: sabot.checkpoint.v1.ReportSplit.state:type_name -> sabot.checkpoint.v1.Reference
+	51,  // 108: sabot.checkpoint.v1.ReportPartition.refs:type_name -> sabot.checkpoint.v1.Reference
+	67,  // 109: sabot.checkpoint.v1.ReportPartition.expired:type_name -> sabot.checkpoint.v1.Expiry
+	70,  // 110: sabot.checkpoint.v1.ReportOutput.key:type_name -> sabot.checkpoint.v1.OutputKey
+	54,  // 111: sabot.checkpoint.v1.ReportOutput.sections:type_name -> sabot.checkpoint.v1.Section
+	70,  // 112: sabot.checkpoint.v1.SectionCompaction.output:type_name -> sabot.checkpoint.v1.OutputKey
+	54,  // 113: sabot.checkpoint.v1.SectionCompaction.result:type_name -> sabot.checkpoint.v1.Section
+	51,  // 114: sabot.checkpoint.v1.Compaction.inputs:type_name -> sabot.checkpoint.v1.Reference
+	51,  // 115: sabot.checkpoint.v1.Compaction.outputs:type_name -> sabot.checkpoint.v1.Reference
+	78,  // 116: sabot.checkpoint.v1.ToWorker.assignment:type_name -> sabot.checkpoint.v1.Assignment
+	79,  // 117: sabot.checkpoint.v1.ToWorker.snapshot:type_name -> sabot.checkpoint.v1.Snapshot
+	80,  // 118: sabot.checkpoint.v1.ToWorker.committed:type_name -> sabot.checkpoint.v1.Committed
+	86,  // 119: sabot.checkpoint.v1.ToWorker.compaction:type_name -> sabot.checkpoint.v1.CompactionTask
+	87,  // 120: sabot.checkpoint.v1.ToWorker.stop:type_name -> sabot.checkpoint.v1.Stop
+	81,  // 121: sabot.checkpoint.v1.ToWorker.notice:type_name -> sabot.checkpoint.v1.Notice
+	85,  // 122: sabot.checkpoint.v1.ToWorker.released:type_name -> sabot.checkpoint.v1.Consumed
+	77,  // 123: sabot.checkpoint.v1.ToWorker.round:type_name -> sabot.checkpoint.v1.Round
+	6,   // 124: sabot.checkpoint.v1.Assignment.manifest:type_name -> sabot.checkpoint.v1.Manifest
+	6,   // 125: sabot.checkpoint.v1.Committed.manifest:type_name -> sabot.checkpoint.v1.Manifest
+	82,  // 126: sabot.checkpoint.v1.Notice.blocks:type_name -> sabot.checkpoint.v1.ShuffleBlock
+	83,  // 127: sabot.checkpoint.v1.Notice.progress:type_name -> sabot.checkpoint.v1.InputProgress
+	84,  // 128: sabot.checkpoint.v1.InputProgress.summaries:type_name -> sabot.checkpoint.v1.TimeSummary
+	75,  // 129: sabot.checkpoint.v1.CompactionTask.compaction:type_name -> sabot.checkpoint.v1.Compaction
+	42,  // 130: sabot.checkpoint.v1.CompactionTask.objects:type_name -> sabot.checkpoint.v1.Object
+	91,  // 131: sabot.checkpoint.v1.FromWorker.register:type_name -> sabot.checkpoint.v1.Register
+	92,  // 132: sabot.checkpoint.v1.FromWorker.progress:type_name -> sabot.checkpoint.v1.Progress
+	62,  // 133: sabot.checkpoint.v1.FromWorker.report:type_name -> sabot.checkpoint.v1.Report
+	102, // 134: sabot.checkpoint.v1.FromWorker.failed:type_name -> sabot.checkpoint.v1.Failed
+	90,  // 135: sabot.checkpoint.v1.FromWorker.leave:type_name -> sabot.checkpoint.v1.Leave
+	89,  // 136: sabot.checkpoint.v1.FromWorker.part:type_name -> sabot.checkpoint.v1.Part
+	81,  // 137: sabot.checkpoint.v1.FromWorker.notice:type_name -> sabot.checkpoint.v1.Notice
+	85,  // 138: sabot.checkpoint.v1.FromWorker.consumed:type_name -> sabot.checkpoint.v1.Consumed
+	105, // 139: sabot.checkpoint.v1.Register.listeners:type_name -> sabot.checkpoint.v1.Register.ListenersEntry
+	94,  // 140: sabot.checkpoint.v1.Progress.load:type_name -> sabot.checkpoint.v1.Load
+	5,   // 141: sabot.checkpoint.v1.Rejection.cause:type_name -> sabot.checkpoint.v1.Rejection.Cause
+	99,  // 142: sabot.checkpoint.v1.Load.splits:type_name -> sabot.checkpoint.v1.SplitLoad
+	100, // 143: sabot.checkpoint.v1.Load.lanes:type_name -> sabot.checkpoint.v1.LaneLoad
+	98,  // 144: sabot.checkpoint.v1.Load.outages:type_name -> sabot.checkpoint.v1.Outage
+	96,  // 145: sabot.checkpoint.v1.Load.key_samples:type_name -> sabot.checkpoint.v1.KeySample
+	95,  // 146: sabot.checkpoint.v1.Load.retained_logs:type_name -> sabot.checkpoint.v1.RetainedLog
+	97,  // 147: sabot.checkpoint.v1.KeySample.keys:type_name -> sabot.checkpoint.v1.KeyShare
+	101, // 148: sabot.checkpoint.v1.LaneLoad.operators:type_name -> sabot.checkpoint.v1.OperatorLoad
+	93,  // 149: sabot.checkpoint.v1.Failed.rejections:type_name -> sabot.checkpoint.v1.Rejection
+	150, // [150:150] is the sub-list for method output_type
+	150, // [150:150] is the sub-list for method input_type
+	150, // [150:150] is the sub-list for extension type_name
+	150, // [150:150] is the sub-list for extension extendee
+	0,   // [0:150] is the sub-list for field type_name
 }
 
 func init() { file_checkpoint_pb_checkpoint_proto_init() }
@@ -10893,8 +11037,8 @@ func file_checkpoint_pb_checkpoint_proto_init() {
 	file_checkpoint_pb_checkpoint_proto_msgTypes[14].OneofWrappers = []any{}
 	file_checkpoint_pb_checkpoint_proto_msgTypes[41].OneofWrappers = []any{}
 	file_checkpoint_pb_checkpoint_proto_msgTypes[50].OneofWrappers = []any{}
-	file_checkpoint_pb_checkpoint_proto_msgTypes[58].OneofWrappers = []any{}
-	file_checkpoint_pb_checkpoint_proto_msgTypes[69].OneofWrappers = []any{
+	file_checkpoint_pb_checkpoint_proto_msgTypes[59].OneofWrappers = []any{}
+	file_checkpoint_pb_checkpoint_proto_msgTypes[70].OneofWrappers = []any{
 		(*ToWorker_Assignment)(nil),
 		(*ToWorker_Snapshot)(nil),
 		(*ToWorker_Committed)(nil),
@@ -10904,7 +11048,7 @@ func file_checkpoint_pb_checkpoint_proto_init() {
 		(*ToWorker_Released)(nil),
 		(*ToWorker_Round)(nil),
 	}
-	file_checkpoint_pb_checkpoint_proto_msgTypes[81].OneofWrappers = []any{
+	file_checkpoint_pb_checkpoint_proto_msgTypes[82].OneofWrappers = []any{
 		(*FromWorker_Register)(nil),
 		(*FromWorker_Progress)(nil),
 		(*FromWorker_Report)(nil),
@@ -10920,7 +11064,7 @@ func file_checkpoint_pb_checkpoint_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_checkpoint_pb_checkpoint_proto_rawDesc), len(file_checkpoint_pb_checkpoint_proto_rawDesc)),
 			NumEnums:      6,
-			NumMessages:   99,
+			NumMessages:   100,
 			NumExtensions: 0,
 			NumServices:   0,
 		},
