@@ -58,7 +58,8 @@ func FindPin(manifest *pb.Manifest, nameOrID string) (*pb.Pin, error) {
 //
 // A savepoint closes the outputs that are Merging, so no open checkpoint may append to them.
 func AddPin(manifest *pb.Manifest, kind pb.PinKind, id, name string, now time.Time) (*pb.Pin, error) {
-	if len(manifest.Pins) >= maxPins {
+	// Clients decide how many views fail, so the savepoints of these must not crowd out the others.
+	if len(manifest.Pins)-len(FailureSavepoints(manifest)) >= maxPins {
 		return nil, base.WithKind(base.Invalid, fmt.Errorf(
 			"job %s has %d savepoints, clones and retained checkpoints: remove some", manifest.Job, len(manifest.Pins)))
 	}
@@ -73,6 +74,10 @@ func AddPin(manifest *pb.Manifest, kind pb.PinKind, id, name string, now time.Ti
 	if kind == pb.PinKind_SAVEPOINT {
 		closeMerging(manifest)
 	}
+	return addPin(manifest, kind, id, name, now), nil
+}
+
+func addPin(manifest *pb.Manifest, kind pb.PinKind, id, name string, now time.Time) *pb.Pin {
 	named := map[uint32]bool{}
 	kept := shallow(manifest)
 	kept.ViewLogs = nil // see withoutHistory
@@ -84,7 +89,30 @@ func AddPin(manifest *pb.Manifest, kind pb.PinKind, id, name string, now time.Ti
 	p := &pb.Pin{Id: id, Term: manifest.Term, Epoch: manifest.Epoch, Kind: kind, Name: name, CreatedUs: now.UnixMicro()}
 	p.Objects = slices.Sorted(maps.Keys(named))
 	manifest.Pins = append(manifest.Pins, p)
-	return p, nil
+	return p
+}
+
+// SaveLast adds a savepoint of last to the first manifest of the next term. The caller must pass
+// the results to Store.WriteCopy before it commits that manifest. The copy belongs to the next
+// term, so no earlier process takes it for garbage meanwhile.
+func SaveLast(manifest, last *pb.Manifest, id, name string, now time.Time) (*pb.Manifest, *pb.Pin) {
+	saved := TakeOver(last)
+	pin := addPin(saved, pb.PinKind_SAVEPOINT, id, name, now)
+	takePins(manifest, saved, func(p *pb.Pin) bool { return p == pin })
+	MarkWritten(manifest, id)
+	return saved, pin
+}
+
+// FailureSavepoints returns the ids of the savepoints that keep the state of failed views. The
+// manifest may be nil.
+func FailureSavepoints(manifest *pb.Manifest) map[string]bool {
+	ids := map[string]bool{}
+	for _, r := range FailedResults(manifest) {
+		if PinOf(manifest, r.Failure.Savepoint) != nil {
+			ids[r.Failure.Savepoint] = true
+		}
+	}
+	return ids
 }
 
 // AddClone duplicates the pin with id of on behalf of another job. It must be committed before the

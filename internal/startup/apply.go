@@ -48,6 +48,8 @@ func Apply(ctx context.Context, env *Env, d Decision) (Start, error) {
 		switch action.Kind {
 		case StoreScript:
 			err = storeScript(ctx, env.Store, d.last, d.Plan)
+		case SaveState:
+			err = env.Store.WriteCopy(ctx, d.saved.manifest, d.saved.pin)
 		case CheckBucket:
 			err = checkBucket(ctx, env)
 		case ClaimOutputs:

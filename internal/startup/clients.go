@@ -33,6 +33,7 @@ type clientEdit struct {
 	refused  []string // the reasons, quoted because they may repeat a client's text
 	settled  uint64   // the number of the last request that is applied or refused; 0: none in this start
 	deferred bool     // further requests must wait for the next start
+	touched  []string // views whose statements a request or an undo has changed
 	retried  []string // views that a client has asked to build again
 	undone   []string // views that are removed, because their first build has failed
 }
@@ -147,6 +148,7 @@ func (e clientEdit) undoFailedBuilds(flags Flags, last *pb.Manifest) (_ clientEd
 		}
 		isTouched := func(s plan.Statement) bool { return slices.Contains(o.Undo.Touched, s.Client.View) }
 		e.script = append(slices.DeleteFunc(slices.Clone(e.script), isTouched), o.Undo.Before...)
+		e.touched = append(e.touched, o.Undo.Touched...)
 		for _, view := range o.Undo.Built {
 			if !o.Undo.Before.ClientViews()[view] {
 				e.undone = append(e.undone, view)
@@ -177,7 +179,6 @@ func (e clientEdit) withRequests(outline *plan.Plan, flags Flags, last *pb.Manif
 		return e
 	}
 	e.outcomes = slices.Clone(e.outcomes)
-	var touched []string
 	for _, r := range pending {
 		var change clientview.Change
 		refusal := flags.refusals[r.ID]
@@ -189,7 +190,7 @@ func (e clientEdit) withRequests(outline *plan.Plan, flags Flags, last *pb.Manif
 		}
 		if len(e.applied) > 0 {
 			// A refusal may depend on an earlier request, which the compiler may yet refuse.
-			isDependent := refusal != nil || len(change.Touched) == 0 || overlap(touched, change.Touched)
+			isDependent := refusal != nil || len(change.Touched) == 0 || overlap(e.touched, change.Touched)
 			if flags.oneRequest || isDependent || r.AllowStateLoss != e.applied[0].AllowStateLoss {
 				e.deferred = true
 				break
@@ -202,7 +203,6 @@ func (e clientEdit) withRequests(outline *plan.Plan, flags Flags, last *pb.Manif
 			continue
 		}
 		e.accept(r, change)
-		touched = append(touched, change.Touched...)
 	}
 	e.outcomes = e.outcomes[max(0, len(e.outcomes)-clientview.MaxOutcomes):]
 	return e
@@ -230,6 +230,7 @@ func (e *clientEdit) accept(r clientview.Request, change clientview.Change) {
 	e.outcomes = append(e.outcomes, outcome)
 	e.script = change.Script.OfClients()
 	e.applied = append(e.applied, r)
+	e.touched = append(e.touched, change.Touched...)
 	e.retried = append(e.retried, change.Retried...)
 }
 

@@ -54,7 +54,7 @@ func (c Containment) CanSetAside(manifest *pb.Manifest, rejections []*pb.Rejecti
 		if checkpoint.RecordOf(manifest, n.Name) == nil {
 			return false
 		}
-		if n.View != nil && isFromClient[n.View.Name] { // it must not stop the script's results, even at a loss
+		if n.View != nil && isFromClient[n.View.Name] { // the next start decides; see protectState
 			continue
 		}
 		if !c.canBuildLater(manifest, n, failed) && !(isTooDeep[n] && c.readsListedFiles(manifest, n)) {

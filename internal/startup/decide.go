@@ -107,6 +107,9 @@ func (a *attempt) build() error {
 	if err := a.recordResults(); err != nil {
 		return err
 	}
+	if err := a.protectState(); err != nil {
+		return err
+	}
 	a.countStart()
 	a.complete()
 	return nil

@@ -36,6 +36,7 @@ type Decision struct {
 	last     checkpoint.Head
 	standIns []*plan.Node // see edit.StandIns
 	basis    basis
+	saved    savedState
 }
 
 // StartMode says whether a start begins, resumes or edits a job.
@@ -70,6 +71,7 @@ const (
 	CheckBucket       ActionKind = "check the bucket"
 	ClaimOutputs      ActionKind = "reconcile and claim the destinations"
 	StoreScript       ActionKind = "store the script"
+	SaveState         ActionKind = "save the state of failed views"
 )
 
 func (d *Decision) notice(format string, args ...any) {

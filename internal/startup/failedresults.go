@@ -278,8 +278,8 @@ func withoutResults(outline *plan.Plan, failed []*pb.Result) *plan.Plan {
 	return planner.WithoutResults(outline, views, sinks)
 }
 
-// setAside returns the operators of the results in the plan of old that have just failed. Their
-// removal is no loss.
+// setAside returns the operators of the results in the plan of old that have just failed. Either
+// they can be built again, or protectState guards their state.
 func setAside(outline *plan.Plan, flags Flags, old *pb.Manifest) (operators []string, _ error) {
 	failed, err := newFailures(outline, flags, old)
 	for _, r := range failed {

@@ -62,6 +62,9 @@ type Flags struct {
 	clients    clientEdit               // set by Prepare
 
 	isLaterTerm bool // the process has started the job before
+	// hadAllowStateLoss is set if an earlier term had the flag. Some errors of a source show only
+	// once it is read, so the owner could not otherwise agree to set its readers aside.
+	hadAllowStateLoss bool
 
 	Repair    string // the id of the requested repair that this start carries out; empty if there is none
 	Confirmed bool   // its author has agreed to the deletion of published output
@@ -82,6 +85,7 @@ func (f Flags) Applied() Flags {
 // results.
 func (f Flags) ForReplan(rejections []*pb.Rejection) Flags {
 	f.earlierRejections = f.Rejections
+	f.hadAllowStateLoss = f.ownerAcceptsLoss()
 	f = f.Applied()
 	f.AllowStateLoss, f.Existing, f.Rejections = false, "", rejections
 	return f

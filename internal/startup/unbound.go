@@ -65,6 +65,7 @@ func (a *attempt) unboundResults() (failed []*pb.Result) {
 			n := stored.Node(r.Operator)
 			failure := &pb.ResultFailure{Views: stored.ViewsReadBy(n.Name)}
 			failure.LosesInput = !Containment{Plan: stored}.canBuildLater(last, n, a.unboundNodes())
+			failure.Inputs, _ = requiredInputs(last, stored, n, false) // if it cannot list them, LosesInput is set
 			r = checkpoint.Failed(last, n, failure, a.facts.Now)
 		}
 		r.Failure.Cause, r.Failure.Error = pb.Rejection_UNBOUND, a.facts.Unbound[name]
@@ -106,8 +107,9 @@ func (a *attempt) storedViews(names []string) (nodes []*plan.Node) {
 	return nodes
 }
 
-// dispensableViews returns the operators of the client views whose removal needs nobody's consent. If a request
-// makes a view unbound, its client must accept any loss.
+// dispensableViews returns the operators of the client views whose removal the edit need not check:
+// an undone view has never served, and protectState decides on an unbound one. If a request makes a
+// view unbound, its client must accept any loss.
 func (a *attempt) dispensableViews() (operators []string) {
 	nodes := a.storedViews(a.flags.clients.undone)
 	if len(a.flags.clients.applied) == 0 {
