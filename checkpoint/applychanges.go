@@ -299,6 +299,11 @@ func (f *applier) applyCounts() {
 		c.RowsGone += o.RowsGone
 		c.Replayed += o.Replayed
 		c.Stale += o.Stale
+		c.Gaps += o.Gaps
+		c.NextInherited = cmp.Or(o.NextInherited, c.NextInherited)
+		if o.Replayed > 0 {
+			c.Repaired = f.r.Snapshot
+		}
 		c.Reason = cmp.Or(o.Reason, c.Reason)
 		f.applyFailures(c, o.Failures.GetChanges())
 		if o.LatestUs != nil && (c.LatestUs == nil || *o.LatestUs > *c.LatestUs) {

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/arrow/rowkey"
 	"github.com/sabot-stream/sabot/internal/base"
 )
@@ -53,12 +54,14 @@ func Unreplayed(manifest *pb.Manifest, operator string, within []rowkey.Range) (
 
 // ReplaceView returns the rows of a view that readers of the manifest see, or nil if they see none.
 // node is its operator as JSON.
-func ReplaceView(manifest *pb.Manifest, name string, node []byte, t *pb.Table) *pb.ReplacedView {
+func ReplaceView(manifest *pb.Manifest, name string, node []byte, t *pb.Table,
+	omitted connectors.Omission) *pb.ReplacedView {
 	partitions, err := ViewPartitions(manifest, t.Stage)
 	if err != nil || manifest.ViewsEmpty {
 		return nil
 	}
 	v := &pb.ReplacedView{Name: name, Node: node, Table: t, Epoch: manifest.Epoch, CommittedUs: manifest.CommittedUs}
+	v.Omitted = EncodeOmission(omitted)
 	v.Id = RecordOf(manifest, t.Operator).GetId()
 	if manifest.Held != nil {
 		v.Epoch, v.CommittedUs = manifest.Held.Epoch, manifest.Held.CommittedUs

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/plan"
 )
 
@@ -18,7 +19,7 @@ func TestABuildEndsWhenItsResultsAreComplete(t *testing.T) {
 		mustApply(t, manifest, a, b)
 	}
 	commit(func(_, _ *pb.Report) {})
-	earlier := ReplaceView(manifest, "v", nil, table)
+	earlier := ReplaceView(manifest, "v", nil, table, connectors.Omission{})
 	pack := manifest.Objects[earlier.Stage.Partitions[0].Refs[0].Object].Key
 	manifest.Stages[0].Partitions[0].Refs, manifest.Stages[0].Partitions[1].Refs = nil, nil
 	manifest.Build = &pb.Build{Results: []string{"v.view", "keyed"}, Sources: []string{"src"},

@@ -120,7 +120,7 @@ func (e *partitionEditor) edit(at partitionAt) *pb.Partition {
 }
 
 // unshareOperators replaces with copies the counts that a checkpoint may modify: those that its reports
-// name, and those with failures, which any checkpoint may settle.
+// name, and those with failures or omissions, which any checkpoint may settle.
 func unshareOperators(manifest *pb.Manifest, all []*applier) {
 	named := map[string]bool{}
 	for _, f := range all {
@@ -132,7 +132,7 @@ func unshareOperators(manifest *pb.Manifest, all []*applier) {
 		}
 	}
 	for i, o := range manifest.Operators {
-		if named[o.Name] || o.Failures != nil {
+		if named[o.Name] || o.Failures != nil || o.NextInherited != nil {
 			manifest.Operators[i] = proto.CloneOf(o)
 		}
 	}

@@ -61,7 +61,7 @@ func FailedResults(manifest *pb.Manifest) (failed []*pb.Result) {
 
 // Failed returns the record that a result of the manifest's plan has after a failure, which it
 // completes with the rows that readers see. These refer to the objects of the manifest.
-func Failed(manifest *pb.Manifest, n *plan.Node, failure *pb.ResultFailure, now time.Time) *pb.Result {
+func Failed(manifest *pb.Manifest, p *plan.Plan, n *plan.Node, failure *pb.ResultFailure, now time.Time) *pb.Result {
 	r := proto.CloneOf(RecordOf(manifest, n.Name))
 	r.Failure = failure
 	if now.Sub(time.UnixMicro(r.FailedUs)) > forgetFailures {
@@ -77,7 +77,8 @@ func Failed(manifest *pb.Manifest, n *plan.Node, failure *pb.ResultFailure, now 
 	if Building(manifest, n.Name) {
 		failure.Rows = ReplacedViewOf(manifest, r.Name)
 	} else {
-		failure.Rows = ReplaceView(manifest, r.Name, node, table)
+		omitted, _ := OmittedFrom(manifest, p, n)
+		failure.Rows = ReplaceView(manifest, r.Name, node, table, omitted)
 	}
 	if failure.Rows == nil { // readers still need its columns
 		failure.Rows = &pb.ReplacedView{Name: r.Name, Node: node, Table: table, Id: r.Id}

@@ -128,7 +128,8 @@ func holdsFailures(manifest *pb.Manifest) bool {
 func settleFailures(manifest *pb.Manifest, partial, behind bool) {
 	if !partial {
 		for _, o := range manifest.Operators {
-			commitChanges(o)
+			commitChanges(o, manifest.Epoch)
+			commitInherited(o, manifest.Epoch)
 		}
 	}
 	// A job that is behind may be about to read the repair, or the partners of its rows in another input.
@@ -140,15 +141,20 @@ func settleFailures(manifest *pb.Manifest, partial, behind bool) {
 	manifest.FailuresAwaitSources = waits && HeldSections(manifest) > 0
 }
 
-func commitChanges(o *pb.OperatorCounts) {
+func commitChanges(o *pb.OperatorCounts, checkpoint uint64) {
 	f := o.Failures
 	if f == nil {
 		return
 	}
+	before, _ := Failing(o)
 	f.Current, f.Changes = SumFailures(f.Current, f.Changes), nil
 	f.Current = slices.DeleteFunc(f.Current, func(c *pb.FailureCause) bool { return c.Rows == 0 })
+	rows, _ := Failing(o)
+	if rows < before {
+		o.Repaired = checkpoint
+	}
 	// The total is negative after the retraction of a row whose failure was never counted.
-	if rows, _ := Failing(o); rows <= 0 {
+	if rows <= 0 {
 		f.Current = nil
 	}
 }

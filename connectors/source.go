@@ -118,6 +118,10 @@ type Chunk struct {
 	NotBefore time.Time
 	// Schemas lists the registered schemas with which the rows were decoded.
 	Schemas []SchemaUse
+	// Omitted is for a source with one split whose input is itself an incomplete result. Unless it
+	// is nil, it replaces the previous value, and After must be a new position. Readers of the
+	// job's views are warned of it.
+	Omitted *Omission
 }
 
 // SchemaUse says what a schema id meant to a reader. A registry that is reset may give the id to another

@@ -8,7 +8,6 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
-	"github.com/dustin/go-humanize/english"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/sqlstate"
@@ -51,7 +50,7 @@ func (x *execution) listJobViews(ctx context.Context) (all []pgcatalog.Relation,
 			all = append(all, pgcatalog.Relation{Schema: job, Name: v.Name, Kind: "materialized view",
 				Columns: v.Schema, Query: v.Query, Building: v.Building, Indexes: v.Indexes(), Freshness: freshness,
 				Key: v.UniqueKey(), Comments: v.Comments, Rows: v.Rows, Bytes: &v.Bytes, Modifiers: v.TypeModifiers,
-				Failure: x.visibleCause(job, v.Failure), Watermark: x.visibleWatermark(job, v), LateRows: v.Omitted.Late,
+				Failure: x.visibleCause(job, v.Failure), Watermark: x.visibleWatermark(job, v), Omitted: v.Omitted,
 				StateWarnings: x.visibleStateWarnings(job, v)})
 		}
 		all = append(all, x.listMirrored(job)...)
@@ -171,7 +170,9 @@ func (x *execution) checkHasServed(job string, v *view.Materialized) error {
 
 // warnOfView notes all that the reader of a view's current rows must know. The caller holds the lock.
 func (x *execution) warnOfView(ctx context.Context, job string, v *view.Materialized) {
-	x.warnOfOmissions(job, v)
+	if x.subscription == nil { // a subscription reports them with each checkpoint
+		x.warnOfOmissions(job, v.Name, v.Omitted)
+	}
 	x.warnOfClock(job, v)
 	switch {
 	case v.Earlier == nil: // its rows are current
@@ -190,20 +191,15 @@ func (x *execution) warnOfView(ctx context.Context, job string, v *view.Material
 }
 
 // warnOfOmissions notes that the statement reads a view which lacks some rows.
-func (x *execution) warnOfOmissions(job string, v *view.Materialized) {
-	if v.Omitted.Late > 0 {
-		x.warn(fmt.Sprintf("view %s.%s omits %s that came after the watermark", job, v.Name,
-			english.Plural(int(v.Omitted.Late), "late row", "")))
+func (x *execution) warnOfOmissions(job, name string, omitted view.Omitted) {
+	for _, message := range x.describeOmissions(job, name, omitted) {
+		x.warn(message)
 	}
-	if v.Omitted.Rows == 0 {
-		return
-	}
-	message := fmt.Sprintf("view %s.%s omits %s that its job could not process", job, v.Name,
-		english.Plural(int(v.Omitted.Rows), "row", ""))
-	if v.Omitted.Reason != "" {
-		message += ": " + x.visibleCause(job, v.Omitted.Reason)
-	}
-	x.warn(message)
+}
+
+func (x *execution) describeOmissions(job, name string, omitted view.Omitted) []string {
+	omitted.Reason = x.visibleCause(job, omitted.Reason)
+	return omitted.Warnings(fmt.Sprintf("view %s.%s", job, name))
 }
 
 // checkOnce refuses a statement that would have to follow the changes of a job's view.

@@ -68,14 +68,14 @@ func (s *snapshot) Saved(name []parser.Ident, savepoint string) (*algebra.Table,
 	if err := s.checkHasServed(job, m); err != nil {
 		return nil, err
 	}
-	s.warnOfOmissions(job, m)
+	s.warnOfOmissions(job, m.Name, m.Omitted)
 	s.warnOfClock(job, m)
 	return published.Table(m), nil
 }
 
 // AsOf implements binder.PastCatalog.
 func (s *snapshot) AsOf(name []parser.Ident, t time.Time) (*algebra.Table, error) {
-	_, m, err := s.versioned(name)
+	job, m, err := s.versioned(name)
 	if err != nil {
 		return nil, err
 	}
@@ -89,5 +89,6 @@ func (s *snapshot) AsOf(name []parser.Ident, t time.Time) (*algebra.Table, error
 	case err != nil:
 		return nil, err
 	}
+	s.warnOfOmissions(job, m.Name, past.Omitted())
 	return published.PastTable(m, past, s.memory), nil
 }

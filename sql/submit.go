@@ -222,7 +222,7 @@ func (w *editWaiter) conclude(job storedJob) error {
 			return problem(sqlstate.DataException, "view %s.%s has its new definition, but has failed: %s", w.edit.job,
 				view, r.Failure.Error)
 		} else if built, err := job.commit.Find(view); err == nil && slices.Contains(w.change.Built, view) {
-			w.warnOfOmissions(w.edit.job, built)
+			w.warnOfOmissions(w.edit.job, built.Name, built.Omitted)
 		}
 	}
 	isTouched := func(view string) bool { return slices.Contains(w.change.Touched, view) }

@@ -27,7 +27,8 @@ type LiveOutput interface {
 	Output
 	// Commit follows the rows of each checkpoint. The output must pass them on.
 	Commit() error
-	// Idle is called a few times a second while the subscription waits. An error ends it.
+	// Idle is called a few times a second while the subscription waits. The output must pass on
+	// any warnings. An error ends the subscription.
 	Idle() error
 }
 
@@ -69,6 +70,8 @@ type subscribedView struct {
 	// rows are those that the flow has taken, unless the view has a history. They are retracted
 	// before the view is read again.
 	rows *bag
+	// omissions are the warnings about missing rows that the client has got, and that still apply.
+	omissions []string
 }
 
 // subscribe sends the rows of a query, and then their changes, until ctx ends or an error occurs.
@@ -290,11 +293,35 @@ func (s *subscription) advance(ctx context.Context) (caughtUp bool, _ error) {
 			return false, err
 		}
 		checkpoint, isWhole := s.follower.Whole()
+		if isWhole {
+			s.reportOmissions()
+		}
 		if isWhole && (s.isDirty || !s.hasBegun) {
 			return false, s.commit(ctx, checkpoint)
 		}
 		if step == nil {
 			return true, nil
+		}
+	}
+}
+
+// reportOmissions tells the client when the views begin or cease to lack rows. The warning precedes
+// the changes of its checkpoint. There may be none, as when a new row fails.
+func (s *subscription) reportOmissions() {
+	if s.Warn == nil {
+		return
+	}
+	for i, v := range s.views {
+		omissions := s.describeOmissions(s.job, v.Name, s.follower.Omitted(i))
+		if slices.Equal(omissions, v.omissions) {
+			continue
+		}
+		v.omissions = omissions
+		for _, message := range omissions {
+			s.Warn(message)
+		}
+		if omissions == nil {
+			s.Warn(fmt.Sprintf("view %s.%s has all of its rows again", s.job, v.Name))
 		}
 	}
 }

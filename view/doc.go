@@ -42,6 +42,8 @@
 // View.Materialized returns the streams that the job publishes with Stream.View. Unlike the tables
 // above, they have exactly the columns of their stream, and never show part of a source transaction.
 // Package sql queries them. View.Freshness tells how far they lag, and whether the job has failed.
+// A view may lack rows that could not be processed, so readers should check Materialized.Omitted,
+// Follower.Omitted or Past.Omitted.
 //
 // A view of SQL that only selects the columns of a GROUP BY has no segments of its own. Its rows
 // are computed from the accumulators of that aggregation as they are read.

@@ -42,7 +42,8 @@ type Materialized struct {
 	// TypeModifiers has the modifiers of the columns that come unchanged from a captured table, by
 	// name, as of the job's last start. See connectors.WithTypeModifiers.
 	TypeModifiers map[string]int32
-	// Omitted describes the input that is missing from the view because the job could not process it.
+	// Omitted describes the input that is missing from the view, or from the views that its job
+	// follows.
 	Omitted Omitted
 	// Watermark is as of the job's last checkpoint.
 	Watermark Watermark
@@ -141,7 +142,7 @@ func (m *Materialized) use(t *table) {
 	for _, c := range t.published.Visible() {
 		fields = append(fields, arrow.Field{Name: c.Name, Type: t.withLabels(t.typeOf(c.Stored)), Nullable: true})
 	}
-	m.Schema, m.Key, m.Omitted, m.table = arrow.NewSchema(fields, nil), slices.Clone(t.Key), t.omitted, t
+	m.Schema, m.Key, m.Omitted, m.table = arrow.NewSchema(fields, nil), slices.Clone(t.Key), t.Omitted, t
 	m.Watermark = t.watermark
 	for i := range m.Key {
 		m.Key[i].Type, m.Key[i].Nullable = t.withLabels(m.Key[i].Type), true

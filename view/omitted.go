@@ -2,46 +2,33 @@ package view
 
 import (
 	"github.com/sabot-stream/sabot/checkpoint"
-	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/internal/plan"
+	"github.com/sabot-stream/sabot/connectors"
 )
 
-// Omitted counts the rows and records that the operators of a view, or those upstream, could not
-// process, and which the job's dead letters list. It counts late rows apart.
-type Omitted struct {
-	Rows   int64  // those that fail now, and dead letters that no replay has accepted
-	Reason string // the most frequent; empty if Rows is 0
-	Late   int64  // rows that were dropped because they came after the watermark
+// Omitted describes the input that is missing from a view. Its method Warnings explains that to a
+// reader.
+type Omitted = connectors.Omission
+
+// Omitted describes the input missing from the rows that the follower has delivered of a view.
+// While the follower is behind, the counts are those of the checkpoint that it reads up to. They
+// can change without a step. It may only follow a successful call of Next.
+func (f *Follower) Omitted(view int) Omitted {
+	t := f.tracks[view]
+	omitted := t.view.Omitted
+	lastChange, _ := checkpoint.LastChange(t.log)
+	if t.cursor.Checkpoint < min(lastChange, t.view.table.repaired) {
+		omitted.Uncertain = true
+	}
+	return omitted
 }
 
-// omittedBy returns the rows that are missing from the input of a node.
-func omittedBy(manifest *pb.Manifest, job *plan.Plan, view *plan.Node) (o Omitted) {
-	var failing, dead, most int64
-	upstream := map[int]bool{view.ID: true}
-	for id := view.ID; id >= 0; id-- { // inputs precede their consumers
-		if !upstream[id] {
-			continue
-		}
-		for _, in := range job.Nodes[id].Inputs {
-			upstream[in] = true
-		}
-		counts := checkpoint.OperatorOf(manifest, job.Nodes[id].Name)
-		rows, cause := checkpoint.Failing(counts)
-		failing += rows
-		o.Late += counts.GetLate()
-		if cause.GetRows() > most {
-			most, o.Reason = cause.Rows, cause.Reason
-		}
-		// A replay is counted at its source, even if a later operator had rejected the record.
-		rejected := counts.GetDead() - counts.GetReplayed()
-		dead += rejected
-		if rejected > most {
-			most, o.Reason = rejected, counts.Reason
+// Omitted describes the input that was missing from the view. If the view has changed since, it
+// reports only whether anything can have been.
+func (p *Past) Omitted() Omitted {
+	for _, piece := range checkpoint.WholePieces(p.log) {
+		if p.isLater(piece.Last, piece.LastUs) {
+			return Omitted{Uncertain: p.view.Omitted != Omitted{} || p.view.table.repaired >= piece.First}
 		}
 	}
-	o.Rows = failing + max(0, dead)
-	if o.Rows == 0 {
-		o.Reason = ""
-	}
-	return o
+	return p.view.Omitted
 }

@@ -29,6 +29,7 @@ type Table struct {
 	Key      []arrow.Field // columns of the stream's key
 	More     []arrow.Field // at most one column: the subkey that distinguishes a key's rows
 	Values   []arrow.Field // all other columns
+	Omitted  Omitted       // from the materialized view, if View is set
 }
 
 // Schema returns the columns of the table's rows: Key, More and Values.
@@ -51,7 +52,7 @@ type table struct {
 	fields    []arrow.Field                // of such a view: the fields of its stored rows
 	groups    *groupagg.SharedGroups       // of such a view, if it has no segments of its own
 	inPlace   bool                         // of such a view: see checkpoint.InPlaceTerm
-	omitted   Omitted                      // of such a view
+	repaired  uint64                       // of such a view: see checkpoint.OmittedFrom
 	watermark Watermark                    // of such a view
 	labels    []*pb.EnumLabel              // of such a view, followed by those of the whole job
 	comments  map[string]string            // of such a view
@@ -131,6 +132,7 @@ func replacedTable(v *pb.ReplacedView) (*table, error) {
 	t, err := newTable(v.Table, &n, nil)
 	if err == nil {
 		t.replaced = v
+		t.Omitted = checkpoint.DecodeOmission(v.Omitted)
 	}
 	return t, err
 }
@@ -171,7 +173,7 @@ func tablesOf(manifest *pb.Manifest) ([]*table, error) {
 			return nil, fmt.Errorf("table %q of job %s: %w", t.Name, manifest.Job, err)
 		}
 		if x.published != nil {
-			x.omitted = omittedBy(manifest, &job, n)
+			x.Omitted, x.repaired = checkpoint.OmittedFrom(manifest, &job, n)
 			x.watermark = watermarkOf(manifest, &job, n, t)
 			x.query = job.Script.QueryOf(x.View)
 			x.labels = slices.Concat(checkpoint.OperatorOf(manifest, n.Name).GetLabels(), labels)

@@ -16,6 +16,7 @@ import (
 	"github.com/sabot-stream/sabot/arrow/text"
 	"github.com/sabot-stream/sabot/connectors/file"
 	"github.com/sabot-stream/sabot/internal/cli/amount"
+	"github.com/sabot-stream/sabot/internal/cli/command"
 	"github.com/sabot-stream/sabot/view"
 )
 
@@ -83,7 +84,7 @@ func (c stateGetCmd) beginsWithJob(ctx context.Context) bool {
 }
 
 // Run shows the rows of a key. The exit code is 1 if there are none.
-func (c stateGetCmd) Run(ctx context.Context, w io.Writer) error {
+func (c stateGetCmd) Run(ctx context.Context, k *kong.Context, w io.Writer) error {
 	if !c.beginsWithJob(ctx) {
 		c.Arg, c.Table, c.Key = "", c.Arg, append([]string{c.Table}, c.Key...)
 	}
@@ -104,6 +105,7 @@ func (c stateGetCmd) Run(ctx context.Context, w io.Writer) error {
 	if err != nil {
 		return err
 	}
+	warnOfOmissions(k.Stderr, v, c.Table)
 	if len(rows) == 0 {
 		if !c.JSON {
 			fmt.Fprintf(w, "Table %s has no rows for this key at checkpoint %d.\n", c.Table, v.Epoch())
@@ -125,7 +127,7 @@ type stateScanCmd struct {
 }
 
 // Run shows rows in key hash order.
-func (c stateScanCmd) Run(ctx context.Context, w io.Writer) error {
+func (c stateScanCmd) Run(ctx context.Context, k *kong.Context, w io.Writer) error {
 	if err := c.require("table", &c.Table); err != nil {
 		return err
 	}
@@ -154,10 +156,19 @@ func (c stateScanCmd) Run(ctx context.Context, w io.Writer) error {
 		}
 	}
 	p.end()
+	warnOfOmissions(k.Stderr, v, c.Table)
 	if more && !c.JSON {
 		fmt.Fprintf(w, "These are the first %d rows, in no particular order. To see all, use --limit 0.\n", c.Limit)
 	}
 	return nil
+}
+
+// warnOfOmissions prints a warning if a table holds a materialized view that lacks rows.
+func warnOfOmissions(w io.Writer, v *view.View, name string) {
+	t, _ := v.Table(name) // the caller has just read it
+	for _, message := range t.Omitted.Warnings("view " + t.View) {
+		fmt.Fprintln(w, "WARNING:", command.Printable(message))
+	}
 }
 
 // printer prints batches of one table.

@@ -167,6 +167,11 @@ func (t *table) columns() []arrow.Field {
 func (p *poller) send(ctx context.Context, chunks []connectors.Chunk) {
 	checkpoint, isWhole := p.follower.Whole()
 	for i, t := range p.tables {
+		// A new snapshot resets the position, so an open one may lack the last reported value.
+		if omitted := p.omitted(i); t.at.Open || omitted != t.at.Omitted {
+			t.at.Omitted = omitted
+			chunks[i].Omitted = &omitted
+		}
 		t.at.Cursor, t.at.Open, t.at.Whole = p.follower.Cursor(i), !isWhole, checkpoint
 		// Within a checkpoint, the rows are in no order.
 		chunks[i].After, chunks[i].Unordered = t.at.encode(), !isWhole
@@ -174,12 +179,24 @@ func (p *poller) send(ctx context.Context, chunks []connectors.Chunk) {
 	p.out.send(ctx, event{chunks: chunks, inside: !isWhole})
 }
 
+// omitted describes the input missing from a table. The producer's reason may quote a row that the
+// readers of this job must not see, so it is replaced with the name of the view.
+func (p *poller) omitted(table int) view.Omitted {
+	t, omitted := p.tables[table], p.follower.Omitted(table)
+	omitted.Gaps += t.at.Skipped
+	if omitted.Rows > 0 {
+		omitted.Reason = "already missing from " + t.subject()
+	}
+	return omitted
+}
+
 // finish sends an event without rows if the positions do not yet say that the follower has caught
-// up. Otherwise it sends nothing, so a producer that changes other views causes no checkpoints
-// here.
+// up, or what the views omit. Otherwise it sends nothing, so a producer that changes other views
+// causes no checkpoints here.
 func (p *poller) finish(ctx context.Context) {
 	isOutdated := false
-	for _, t := range p.tables {
+	for i, t := range p.tables {
+		isOutdated = isOutdated || t.at.Omitted != p.omitted(i)
 		isOutdated = isOutdated || t.at.Open || t.at.SkipGap || t.at.Whole != p.tables[0].at.Whole
 		t.at.SkipGap = false
 	}
@@ -229,6 +246,7 @@ func (p *poller) bridge(t *table, step *view.Step) (chunk connectors.Chunk, err 
 	case t.SkipLost, t.at.SkipGap:
 		p.env.Log.Warn("rows are lost", "source", t.Name, "reason", reason)
 		p.follower.SkipCopy(step.View)
+		t.at.Skipped++
 		return chunk, nil
 	case step.Gap == view.Replaced:
 		return chunk, &connectors.ChangeError{Kind: connectors.Replaced, Subject: t.subject(), Source: t.Name,

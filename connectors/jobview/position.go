@@ -15,6 +15,10 @@ type position struct {
 	Whole uint64 `json:"whole,omitempty"`
 	// SkipGap means that the user has accepted the gap that an append-only source has reported.
 	SkipGap bool `json:"skip_gap,omitempty"`
+	// Skipped counts the gaps in the view's history that such a source has passed over.
+	Skipped int64 `json:"skipped,omitempty"`
+	// Omitted is the last value that the reader has reported.
+	Omitted view.Omitted `json:"omitted,omitzero"`
 }
 
 // abandonedLog is a view.Cursor.Log that no view has, so the follower reports a gap.

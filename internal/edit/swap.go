@@ -335,5 +335,6 @@ func (m *merger) visibleRows(n *plan.Node) *pb.ReplacedView {
 		return checkpoint.ReplacedViewOf(m.manifest, n.View.Name)
 	}
 	node, _ := json.Marshal(s) // it has been decoded from JSON
-	return checkpoint.ReplaceView(m.manifest, n.View.Name, node, m.stored.table(s, s.Name))
+	omitted, _ := checkpoint.OmittedFrom(m.manifest, m.stored.Plan, s)
+	return checkpoint.ReplaceView(m.manifest, n.View.Name, node, m.stored.table(s, s.Name), omitted)
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/connectors"
 )
 
 // In histories of the kind Edited, stage 2 has a materialized view over the table "all" of stage 1. Edits
@@ -48,7 +49,7 @@ func (j *job) edit(old *pb.Manifest) *pb.Manifest {
 		j.stats["edits during a build"]++
 	}
 	if !checkpoint.Building(old, was.name()) || j.rules[ReplaceUnbuilt] {
-		visible = checkpoint.ReplaceView(old, editedView, nil, was.table())
+		visible = checkpoint.ReplaceView(old, editedView, nil, was.table(), connectors.Omission{})
 	}
 	if visible != nil {
 		build.Replaced = []*pb.ReplacedView{visible}

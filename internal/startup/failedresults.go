@@ -174,7 +174,7 @@ func newFailures(outline *plan.Plan, flags Flags, last *pb.Manifest) (failed []*
 			failure.Views = was.ViewsReadBy(n.Name)
 			failure.Definition = definitionOf(was, failure.Views)
 			failure.Inputs, _ = requiredInputs(last, was, n, exceedsDepth(was, rejection)) // see CanSetAside
-			r := checkpoint.Failed(last, n, failure, flags.rejectedAt)
+			r := checkpoint.Failed(last, was, n, failure, flags.rejectedAt)
 			if rejection.Cause == pb.Rejection_CRASHES { // each attempt stalls the other results, so waits are longer
 				r.Failures += checkpoint.MaxCrashes - 1
 			}

@@ -66,7 +66,7 @@ func (a *attempt) unboundResults() (failed []*pb.Result) {
 			failure := &pb.ResultFailure{Views: stored.ViewsReadBy(n.Name)}
 			failure.LosesInput = !Containment{Plan: stored}.canBuildLater(last, n, a.unboundNodes())
 			failure.Inputs, _ = requiredInputs(last, stored, n, false) // if it cannot list them, LosesInput is set
-			r = checkpoint.Failed(last, n, failure, a.facts.Now)
+			r = checkpoint.Failed(last, stored, n, failure, a.facts.Now)
 		}
 		r.Failure.Cause, r.Failure.Error = pb.Rejection_UNBOUND, a.facts.Unbound[name]
 		if a.resumed == nil || a.isDamaged() {

@@ -32,6 +32,9 @@ type Details struct {
 	LagSeconds    *float64 `json:"lag_seconds"`  // as view.Freshness.Lag; null: unknown
 	Omitted       int64    `json:"rows_omitted"` // also counts failures in the relations that it reads
 	OmittedReason string   `json:"omitted_reason,omitempty"`
+	// OtherOmissions has the warnings about input that is missing for other reasons, such as late
+	// rows.
+	OtherOmissions []string `json:"other_omissions,omitempty"`
 }
 
 // Views is the reply of GET /v1/jobs/NAME/views. It has the columns that queries can name, by view.
@@ -110,6 +113,9 @@ func (d *Details) addView(ctx context.Context, v *view.View, name string) error 
 		d.Key = append(d.Key, f.Name)
 	}
 	d.Omitted, d.OmittedReason = m.Omitted.Rows, secret.RedactReason(m.Omitted.Reason)
+	other := m.Omitted
+	other.Rows = 0
+	d.OtherOmissions = other.Warnings("It")
 	freshness, err := v.Freshness(ctx)
 	if err != nil {
 		return err

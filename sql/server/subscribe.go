@@ -43,7 +43,8 @@ func (r *liveRows) Commit() error {
 // Idle repeats a setting, which the protocol allows at any time.
 func (r *liveRows) Idle() error {
 	if clock.Real().Now().Sub(r.written) < heartbeatInterval {
-		return nil
+		r.flush() // a warning may have come without rows
+		return r.err
 	}
 	const name = "server_encoding"
 	r.send(&pgproto3.ParameterStatus{Name: name, Value: r.session.Settings.Value(name)})

@@ -318,3 +318,12 @@ func TestRequestsOfADeletedJob(t *testing.T) {
 	c.do("create materialized view shop.v as select 1 as n")
 	c.hasViews("v")
 }
+
+func TestLastRowsOfAFailedViewKeepTheirOmissions(t *testing.T) {
+	s := startShop(t, takesViews)
+	c := s.connect()
+	c.do("create materialized view shop.a as select cents from orders")
+	c.says("create materialized view shop.b as select 1 / (cents - 10) from a", "omits 1 row")
+	c.says("create or replace materialized view shop.a as select who from orders", "shop.b is set aside")
+	c.says("reset max_staleness; table shop.b", "has failed", "omits 1 row")
+}

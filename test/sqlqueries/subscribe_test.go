@@ -57,10 +57,11 @@ func (s *till) sell(o run.Options, rows ...string) {
 // subscriber collects the lines of each checkpoint.
 type subscriber struct {
 	sql.Output
-	t       *testing.T
-	text    strings.Builder
-	commits chan string
-	ended   chan error
+	t        *testing.T
+	text     strings.Builder
+	commits  chan string
+	ended    chan error
+	warnings chan string
 }
 
 func (s *subscriber) Commit() error {
@@ -77,7 +78,10 @@ func subscribe(t *testing.T, db *sql.DB, statement string) *subscriber {
 	s.Output = sql.CSV(&s.text)
 	ctx, cancel := context.WithCancel(t.Context())
 	var running sync.WaitGroup
-	running.Go(func() { s.ended <- db.ClientSession().Run(ctx, "test", statement, s) })
+	s.warnings = make(chan string, 100)
+	session := db.ClientSession()
+	session.Warn = func(message string) { s.warnings <- message }
+	running.Go(func() { s.ended <- session.Run(ctx, "test", statement, s) })
 	t.Cleanup(func() { cancel(); running.Wait() })
 	return s
 }

@@ -79,13 +79,7 @@ func (r *Runner) execInScript(ctx context.Context, st sql.Statement, b Binding) 
 // exec runs a statement. It prints the result to w, except for SUBSCRIBE.
 func (r *Runner) exec(ctx context.Context, st sql.Statement, w, warnings io.Writer) error {
 	defer r.Session.Sync()
-	// SUBSCRIBE runs its query many times, and would repeat each warning.
-	warned := map[string]bool{}
 	r.Session.Warn = func(message string) {
-		if warned[message] {
-			return
-		}
-		warned[message] = true
 		if r.Events != nil {
 			r.Events.Warning(message)
 		} else {
@@ -147,6 +141,14 @@ const pollInterval = 250 * time.Millisecond
 // terminal gets the whole result in place, and any other output gets the changes.
 func (r *Runner) repeat(ctx context.Context, st sql.Statement) error {
 	display, out, now := screen.New(r.Out), r.output(st, r.Out), clock.Real().Now
+	warn := r.Session.Warn
+	var earlier, current []string // the warnings of the previous run, and of this one
+	r.Session.Warn = func(message string) {
+		if !slices.Contains(earlier, message) {
+			warn(message)
+		}
+		current = append(current, message)
+	}
 	for last := (&backend.Result{}); ; {
 		began, result := now(), &backend.Result{}
 		st.Inputs = &sql.Inputs{}
@@ -154,6 +156,10 @@ func (r *Runner) repeat(ctx context.Context, st sql.Statement) error {
 			return err
 		}
 		r.Session.Sync()
+		if earlier != nil && current == nil {
+			warn("the earlier warnings no longer apply")
+		}
+		earlier, current = current, nil
 		first := last.Columns == nil
 		if !first && !slices.EqualFunc(last.Columns, result.Columns, sameColumn) {
 			return errors.New("the columns of the query have changed: subscribe again")

@@ -37,7 +37,7 @@ type Relation struct {
 	Failure       string            // likewise, as far as the user may see it
 	Indexes       []*view.Index     // of the view of a job
 	Watermark     view.Watermark    // likewise
-	LateRows      int64             // likewise
+	Omitted       view.Omitted      // likewise
 	StateWarnings []string          // as in view.Materialized
 	// Freshness reads the bucket. It is nil unless the relation is the view of a job.
 	Freshness func() (view.Freshness, error)

@@ -21,8 +21,9 @@ func (c *Catalog) jobViews() (rows []row, _ error) {
 		}
 		v := row{"job": f.Job, "name": r.Name, "state": f.State, "checkpoint": f.Checkpoint,
 			"committed_at": f.Committed.UTC().Format(time.RFC3339Nano), "failed": f.State == view.Failed,
-			"building": nullIfEmpty(r.Building), "definition": nullIfEmpty(r.Query), "late_rows": r.LateRows,
+			"building": nullIfEmpty(r.Building), "definition": nullIfEmpty(r.Query), "late_rows": r.Omitted.Late,
 			"watermark_table": nullIfEmpty(r.Watermark.Source), "watermark_split": nullIfEmpty(r.Watermark.Split)}
+		v["failing_rows"] = r.Omitted.Rows
 		v["unbounded_state"] = nullIfEmpty(strings.Join(r.StateWarnings, "\n"))
 		if at := r.Watermark.At; !at.IsZero() {
 			v["watermark"] = at.Format(time.RFC3339Nano)

@@ -17,20 +17,22 @@ type counts struct {
 	stale               int64  // as in pb.OperatorCounts.stale
 	replayed            int64  // sources and sinks only: dead letters that a replay has accepted
 	lost                int64  // sources only: rows that no longer existed
+	gaps                int64  // as in pb.OperatorCounts.gaps
 	label               string // the operator's name in its dead letters, if it is not a source
 	unknown, removed    []*pb.UnknownField
 	labels              []*pb.EnumLabel
 	presences           []*pb.ColumnPresence
 	schemas             []*pb.SchemaUse
 	failures            []*pb.FailureCause // changes to the failing rows
+	inherited           *pb.Omission       // as in pb.OperatorCounts.next_inherited
 	latest              *base.Time         // see operator.Finalizer; nil: no rows
 }
 
 // isZero reports whether c would leave the manifest's counts unchanged.
 func (c counts) isZero() bool {
-	rows := c.in | c.out | c.late | c.dead | c.gone | c.stale | c.replayed | c.lost
+	rows := c.in | c.out | c.late | c.dead | c.gone | c.stale | c.replayed | c.lost | c.gaps
 	lists := len(c.unknown) + len(c.removed) + len(c.labels) + len(c.presences) + len(c.schemas) + len(c.failures)
-	return rows == 0 && lists == 0 && c.latest == nil
+	return rows == 0 && lists == 0 && c.latest == nil && c.inherited == nil
 }
 
 func (c counts) plus(d counts) counts {
@@ -41,12 +43,14 @@ func (c counts) plus(d counts) counts {
 		late:  c.late + d.late,
 		dead:  c.dead + d.dead,
 		lost:  c.lost + d.lost,
+		gaps:  c.gaps + d.gaps,
 		gone:  c.gone + d.gone,
 		stale: c.stale + d.stale,
 
 		replayed: c.replayed + d.replayed,
 		failures: checkpoint.SumFailures(c.failures, d.failures),
 	}
+	sum.inherited = cmp.Or(d.inherited, c.inherited)
 	sum.labels = slices.Concat(c.labels, d.labels)
 	sum.schemas = slices.Concat(c.schemas, d.schemas)
 	sum.presences = checkpoint.MergePresences(nil, slices.Concat(c.presences, d.presences)...)
@@ -93,6 +97,7 @@ func reportCounts(r *pb.Report, ops map[string]counts, why causes) {
 			RowsGone: n.gone,
 			Replayed: n.replayed,
 			Stale:    n.stale,
+			Gaps:     n.gaps,
 			Failures: failures,
 			Unknown:  n.unknown,
 			Removed:  n.removed,
@@ -104,6 +109,8 @@ func reportCounts(r *pb.Report, ops map[string]counts, why causes) {
 			Labels:    n.labels,
 			Presences: n.presences,
 			Schemas:   n.schemas,
+
+			NextInherited: n.inherited,
 		})
 		r.Late += n.late
 		r.Dead += n.dead

@@ -167,6 +167,10 @@ func (l *sourceLane) consume(s *activeSplit, chunk connectors.Chunk) error {
 		s.noteEmpty(now)
 		l.rounds.hasMoved.Store(true)
 	}
+	if chunk.Omitted != nil { // readers must see it as promptly as a row
+		s.in.counts.inherited = checkpoint.EncodeOmission(*chunk.Omitted)
+		l.dirty.Store(true)
+	}
 	s.retry = time.Time{}
 	if chunk.Rows != nil && chunk.Rows.NumRows() > 0 {
 		if err := l.take(s, chunk, now); err != nil {
@@ -218,6 +222,7 @@ func (l *sourceLane) lost(s *activeSplit, err error) error {
 	l.request.Log.Warn("rows are lost",
 		"source", s.in.name, "split", s.id, "rows", gap.Rows, "after", gap.After, "next", gap.Next)
 	s.in.counts.lost += max(0, gap.Rows)
+	s.in.counts.gaps++
 	s.position = gap.Next
 	l.dirty.Store(true)
 	return s.close()

@@ -94,6 +94,7 @@ function notes(r, data, error) {
       ),
     data?.rows_omitted > 0 &&
       h("p", { class: "bad" }, `✕ It omits ${plural(data.rows_omitted, "input row")}: ${data.omitted_reason}`),
+    ...(data?.other_omissions ?? []).map((text) => h("p", { class: "bad" }, `✕ ${text}`)),
     ...(data?.state_warnings ?? []).map((text) => h("p", { class: "warn" }, `Warning: ${text}.`)),
     r.kind === "view" && h("p", { class: "quiet" }, "It stores no rows. The relations that read it compute it."),
   ];

@@ -1,0 +1,78 @@
+package checkpoint
+
+import (
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/plan"
+)
+
+// OmittedFrom returns the input that is missing from the rows of a node of the manifest's plan. It
+// also returns the last checkpoint at which omitted rows came back, or 0.
+func OmittedFrom(manifest *pb.Manifest, p *plan.Plan, result *plan.Node) (o connectors.Omission, repaired uint64) {
+	var dead, most int64
+	noteReason := func(rows int64, reason string) {
+		if rows > most {
+			most, o.Reason = rows, reason
+		}
+	}
+	p.WalkUpstream(result, func(n *plan.Node) bool {
+		counts := OperatorOf(manifest, n.Name)
+		inherited := DecodeOmission(counts.GetInherited())
+		failing, cause := Failing(counts)
+		// A replay is counted at its source, even if a later operator had rejected the record.
+		rejected := counts.GetDead() - counts.GetReplayed()
+		noteReason(failing, cause.GetReason())
+		noteReason(rejected, counts.GetReason())
+		noteReason(inherited.Rows, inherited.Reason)
+
+		dead += rejected
+		o.Rows += failing + inherited.Rows
+		o.Late += counts.GetLate() + inherited.Late
+		o.Gaps += counts.GetGaps() + inherited.Gaps
+		o.Uncertain = o.Uncertain || inherited.Uncertain
+		repaired = max(repaired, counts.GetRepaired())
+		if n.Source != nil {
+			o.Gaps += splitsSetAside(SourceOf(manifest, n.Name))
+		}
+		return true
+	})
+	o.Rows += max(0, dead)
+	if o.Rows == 0 {
+		o.Reason = ""
+	}
+	return o, repaired
+}
+
+func splitsSetAside(source *pb.Source) (n int64) {
+	for _, s := range source.GetSplits() {
+		if isSetAside(s) {
+			n++
+		}
+	}
+	return n
+}
+
+// commitInherited makes the reported omissions of a source's input visible, together with its rows.
+func commitInherited(o *pb.OperatorCounts, checkpoint uint64) {
+	if o.NextInherited == nil {
+		return
+	}
+	was, now := DecodeOmission(o.Inherited), DecodeOmission(o.NextInherited)
+	if was.Uncertain || now.Rows < was.Rows || now.Late < was.Late || now.Gaps < was.Gaps {
+		o.Repaired = checkpoint
+	}
+	o.Inherited, o.NextInherited = o.NextInherited, nil
+}
+
+// EncodeOmission returns the stored form of an omission.
+func EncodeOmission(o connectors.Omission) *pb.Omission {
+	return &pb.Omission{Rows: o.Rows, Reason: o.Reason, Late: o.Late, Gaps: o.Gaps, Uncertain: o.Uncertain}
+}
+
+// DecodeOmission is the inverse of EncodeOmission. o may be nil.
+func DecodeOmission(o *pb.Omission) connectors.Omission {
+	if o == nil {
+		return connectors.Omission{}
+	}
+	return connectors.Omission{Rows: o.Rows, Reason: o.Reason, Late: o.Late, Gaps: o.Gaps, Uncertain: o.Uncertain}
+}
