@@ -69,6 +69,7 @@ CORES = $(shell getconf _NPROCESSORS_ONLN)
 JOBS = $(shell expr $(CORES) + 2)
 SLOWEST = ./test/sqljobs ./test/clusters
 SLOWEST_INTEGRATION = ./test/systems ./connectors/postgres ./test ./test/clusters ./connectors/mysql
+SLOWEST_RACE = ./objstate ./objstate/segment
 SELECT = $(GO) run ./internal/testutil/selecttests
 
 test: ## run the unit tier, which needs only Go
@@ -84,7 +85,7 @@ RACE_PACKAGES = ^\./(objstate|objstore|internal/(objstore|coord|control|worker|n
 
 test-race: ## run the unit tests of the most concurrent packages with the race detector; needs a C compiler
 	@packages=$$($(SELECT) unit | tr ' ' '\n' | grep -E '$(RACE_PACKAGES)') && \
-		SABOT_TIER=unit CGO_ENABLED=1 $(TEST) -race $(OVERLAP) $$packages
+		SABOT_TIER=unit CGO_ENABLED=1 $(TEST) -race $(OVERLAP) -timeout 30m $(SLOWEST_RACE) $$packages
 
 LOAD = $(CORES)
 
