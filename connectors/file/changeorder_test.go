@@ -56,6 +56,11 @@ func updateAt(lsn, changed, emitted int) string {
 		lsn, changed, emitted)
 }
 
+// updateFrom returns an event that sets v, with the given members in its source.
+func updateFrom(v int, source string) string {
+	return fmt.Sprintf(`{"op":"u","after":{"id":1,"v":%d},"source":{%s,"ts_ms":90}}`, v, source)
+}
+
 func TestChangesThatSeemOlder(t *testing.T) {
 	const truncation = `{"op":"t","source":{"lsn":850,"ts_ms":85},"ts_ms":85}`
 	for name, c := range map[string]struct {
@@ -77,6 +82,17 @@ func TestChangesThatSeemOlder(t *testing.T) {
 			first:  []string{updateAt(800, 80, 80), updateAt(900, 90, 90)},
 			second: []string{updateAt(800, 80, 200)},
 			stale:  1,
+		},
+		"SQL Server's positions": {
+			first:  []string{updateFrom(2, `"change_lsn":"00000031:00000b10:000c"`)},
+			second: []string{updateFrom(1, `"change_lsn":"00000031:00000af8:001f"`)},
+			stale:  1,
+			never:  `"v":1`,
+		},
+		"switchover to another MySQL server": {
+			first:  []string{updateFrom(1, `"server_id":7,"file":"log.000412","pos":900`)},
+			second: []string{updateFrom(2, `"server_id":8,"file":"log.000003","pos":150`)},
+			want:   `"v":2`,
 		},
 		"out of order": {
 			first:  []string{updateAt(900, 90, 90)},

@@ -15,6 +15,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
+	"github.com/apache/arrow-go/v18/arrow/ipc"
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/batch"
@@ -22,6 +23,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors/file"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/objstore/mem"
+	"github.com/sabot-stream/sabot/run"
 )
 
 // The files in testdata/pyarrow are written by the script in that folder.
@@ -138,5 +140,21 @@ func TestMutatedFiles(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+// The Parquet library panics for such a type, so it must never reach a sink.
+func TestDecimalWithoutDigitsIsRefused(t *testing.T) {
+	var stream bytes.Buffer
+	damaged := arrow.NewSchema([]arrow.Field{{Name: "amount", Type: &arrow.Decimal128Type{Scale: 2}}}, nil)
+	if err := ipc.NewWriter(&stream, ipc.WithSchema(damaged)).Close(); err != nil {
+		t.Fatal(err)
+	}
+	job := sabot.NewJob("j")
+	job.Source("in", file.Source{URL: write(t, "in.arrows", stream.Bytes())}).
+		Sink("out", file.Sink{URL: t.TempDir(), Format: file.Parquet})
+	_, err := run.Run(t.Context(), job, run.Options{Store: mem.New()})
+	if sabot.KindOf(err) != sabot.Invalid || !strings.Contains(err.Error(), "amount") {
+		t.Errorf("got %v, want a refusal that names the column", err)
 	}
 }

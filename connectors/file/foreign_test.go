@@ -35,6 +35,9 @@ func objectServer(t *testing.T, objects map[string]string) (query string) {
 		if key := strings.TrimPrefix(r.URL.Path, "/bucket/"); key != "" {
 			if body, ok := objects[key]; ok {
 				w.Header().Set("ETag", `"1"`)
+				if strings.HasSuffix(key, ".gz") { // as Firehose sets it
+					w.Header().Set("Content-Encoding", "gzip")
+				}
 				http.ServeContent(w, r, "", modified, strings.NewReader(body))
 			} else {
 				http.NotFound(w, r)
@@ -258,5 +261,19 @@ func TestRowNumbersOfConcatenatedDocuments(t *testing.T) {
 		if got := readColumns(t, s, chunk, "n", "_row"); !slices.Equal(got, []string{"1 1", "2 2", "3 3"}) {
 			t.Errorf("in chunks of %d, the rows are %v", chunk, got)
 		}
+	}
+}
+
+// Firehose names no format, and puts nothing between documents. Hadoop marks folders with empty objects.
+func TestObjectsOfFirehose(t *testing.T) {
+	query := objectServer(t, map[string]string{
+		"in/2026_$folder$":    "",
+		"in/2026/stream-a":    `{"n":1}{"n":2}`,
+		"in/2026/stream-b.gz": string(packed(t, ".gz", `{"n":3}{"n":4}`)),
+	})
+	got := readColumns(t, file.Source{URL: "s3://bucket/in/" + query, Format: file.JSON}, 100, "n")
+	slices.Sort(got)
+	if want := []string{"1", "2", "3", "4"}; !slices.Equal(got, want) {
+		t.Errorf("the rows are %v, want %v", got, want)
 	}
 }

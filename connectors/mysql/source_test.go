@@ -3,6 +3,7 @@ package mysql_test
 import (
 	"fmt"
 	"math/rand/v2"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -340,4 +341,28 @@ func TestLargeAndCompressedEvents(t *testing.T) {
 		f.expect()
 		f.expect()
 	})
+}
+
+func TestACompressedTransactionIsNotHeldInMemory(t *testing.T) {
+	const megabytes = 48
+	liveBytes := func() int64 {
+		var m runtime.MemStats
+		runtime.GC()
+		runtime.ReadMemStats(&m)
+		return int64(m.HeapAlloc)
+	}
+	db := mySQL.Get(t).Database(t)
+	db.Exec("create table t (id int primary key, v longtext)", "create table other like t")
+	f := follow(t, db, mysql.Source{}, "t")
+	f.expect()
+	db.Exec("set binlog_transaction_compression = 1", "begin",
+		"insert into t select i, repeat('y', 500) from "+series(100),
+		"insert into other select i, repeat('z', 1 << 20) from "+series(megabytes), "commit")
+	before := liveBytes()
+	f.maxRows = 10
+	must(t, f.readUntil("a part of the transaction", func() bool { return f.count() > 0 }))
+	if held := (liveBytes() - before) >> 20; held > megabytes/2 || f.count() == 100 {
+		t.Errorf("after %d of 100 rows, the reader holds %d MiB of a transaction of %d", f.count(), held, megabytes)
+	}
+	f.expect()
 }

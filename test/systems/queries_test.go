@@ -7,8 +7,10 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kfake"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/sabot-stream/sabot/connectors/all"
+	"github.com/sabot-stream/sabot/formats"
 	"github.com/sabot-stream/sabot/internal/testutil/servertest"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/objstore"
@@ -151,5 +153,72 @@ func TestKafkaIsReadOnceAndAfterFiles(t *testing.T) {
 	}
 	if got, err := askOnce(t, bucket, "table shop.v"); got != "sum 13" {
 		t.Errorf("got %q and the error %v", got, err)
+	}
+}
+
+// If these values were treated as text, each refused expression would differ from PostgreSQL's answer.
+func TestOpaqueValuesAreNotText(t *testing.T) {
+	db := servertest.StartPostgres(t).Database(t)
+	db.Exec(`create extension hstore; create extension ltree; create type pair as (x int, y int);
+		create table a (id int primary key, h hstore, l ltree, p pair, b bit(3));
+		insert into a values (1, 'k=>v', 'top.sub', '(1,)', '110')`)
+	t.Setenv("PGURL", db.URL)
+	const query = "create table a with (connector = 'postgres', url = '${PGURL}', table = 'a'); select %s as x from a"
+	for _, expression := range []string{"to_jsonb(h)", "l ~ 'top'", "l || 'leaf'", "p is not null", "b::int"} {
+		got, err := askOnce(t, nil, fmt.Sprintf(query, expression))
+		if !strings.Contains(fmt.Sprint(err), "opaque") {
+			t.Errorf("%s: got %q and the error %v, want a refusal", expression, got, err)
+		}
+	}
+	if got, err := askOnce(t, nil, fmt.Sprintf(query, "l::text || b::text")); got != "x top.sub110" {
+		t.Errorf("after a cast to text: got %q and the error %v", got, err)
+	}
+}
+
+func TestUnusualKafkaRecords(t *testing.T) {
+	const large = 20 << 20
+	for name, c := range map[string]struct {
+		record           kgo.Record
+		expression, want string
+	}{
+		"repeated, null and binary headers": {
+			kgo.Record{Value: []byte("{}"), Headers: []kgo.RecordHeader{
+				{Key: "hop", Value: []byte("first")}, {Key: "hop", Value: []byte("last")},
+				{Key: "empty"}, {Key: "raw", Value: []byte{0, 0xfe}},
+			}},
+			"_headers::jsonb ->> 'hop'", "last",
+		},
+		"JSON behind a schema id": {
+			kgo.Record{Value: append(formats.AppendSchemaHeader(nil, formats.SchemaID{Number: 3}), `{"s":"a"}`...)},
+			"s", "a",
+		},
+		"larger than a fetch": {
+			kgo.Record{Value: []byte(`{"s":"` + strings.Repeat("a", large) + `"}`)},
+			"length(s)", fmt.Sprint(large),
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			broker, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(1, "a"),
+				kfake.BrokerConfigs(map[string]string{"message.max.bytes": fmt.Sprint(2 * large)}))
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer broker.Close()
+			client, err := kgo.NewClient(kgo.SeedBrokers(broker.ListenAddrs()...), kgo.DefaultProduceTopic("a"),
+				kgo.ProducerBatchMaxBytes(2*large), kgo.ProducerBatchCompression(kgo.NoCompression()))
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer client.Close()
+			if err := client.ProduceSync(t.Context(), &c.record).FirstErr(); err != nil {
+				t.Fatal(err)
+			}
+			got, err := askOnce(t, nil, fmt.Sprintf(`create table a (s text, _headers text)
+				with (connector = 'kafka', brokers = '%s', topic = 'a'); select %s as x from a`,
+				broker.ListenAddrs()[0], c.expression))
+			if got != "x "+c.want {
+				t.Errorf("got %q and the error %v, want %s", got, err, c.want)
+			}
+		})
 	}
 }

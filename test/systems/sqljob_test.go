@@ -14,6 +14,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/testutil/runtest"
 	"github.com/sabot-stream/sabot/internal/testutil/servertest"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
+	"github.com/sabot-stream/sabot/objstore/mem"
 	"github.com/sabot-stream/sabot/run"
 	"github.com/sabot-stream/sabot/sql/sqljob"
 )
@@ -215,4 +216,57 @@ func (c *capturedTrial) agree(answers map[string]string) {
 		}
 		return (c.mode == "cluster" || !c.leader.Running()) && difference() == ""
 	}, difference)
+}
+
+// The transactions exceed the server's memory for decoding, and a run ends while each is prepared.
+func TestPreparedTransactionsCountOnceCommitted(t *testing.T) {
+	server := servertest.StartPostgres(t)
+	server.Database(t).Exec("alter system set max_prepared_transactions = 1",
+		"alter system set logical_decoding_work_mem = 64")
+	server.Stop()
+	if err := server.Resume(); err != nil {
+		t.Fatal(err)
+	}
+	db, bucket := server.Database(t), mem.New()
+	const script = `create table t with (connector = 'postgres', url = '${PGURL}', table = 't', create = true);
+		create materialized view v as select count(*) n from t`
+	const prepare = `begin; insert into t select generate_series(1, 3000);
+		savepoint s; delete from t where id > 10; rollback to s; prepare transaction 'p'`
+	for _, step := range []struct{ statements, want string }{
+		{"create table t (id int primary key); insert into t values (0)", "n 1"},
+		{prepare, "n 1"},
+		{"rollback prepared 'p'", "n 1"},
+		{prepare, "n 1"},
+		{"commit prepared 'p'", "n 3001"},
+	} {
+		db.Exec(step.statements)
+		job := sqljob.Parse("shop.sql", script, map[string]string{"PGURL": db.URL}, all.Connectors()...)
+		if _, err := run.Run(t.Context(), job, run.Options{Store: bucket, UntilIdle: true}); err != nil {
+			t.Fatal(err)
+		}
+		if got, err := askOnce(t, bucket, "table shop.v"); got != step.want {
+			t.Fatalf("after %s: got %q and the error %v, want %q", step.statements, got, err, step.want)
+		}
+	}
+}
+
+// The log has only the key of a deleted row, and so lacks its event time.
+func TestDeleteFromACapturedTableWithAWatermark(t *testing.T) {
+	db, bucket := servertest.StartPostgres(t).Database(t), mem.New()
+	const script = `create table t (watermark for at as at)
+			with (connector = 'postgres', url = '${PGURL}', table = 't', create = true);
+		create materialized view v as table t`
+	for _, statements := range []string{
+		"create table t (id int primary key, at timestamptz); insert into t values (7, '2020-01-01Z'), (8, '2021-01-01Z')",
+		"delete from t where id = 7",
+	} {
+		db.Exec(statements)
+		job := sqljob.Parse("shop.sql", script, map[string]string{"PGURL": db.URL}, all.Connectors()...)
+		if _, err := run.Run(t.Context(), job, run.Options{Store: bucket, UntilIdle: true}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if got, err := askOnce(t, bucket, "select id from shop.v"); got != "id 8" {
+		t.Errorf("got %q and the error %v, want only the row 8", got, err)
+	}
 }
