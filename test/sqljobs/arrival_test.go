@@ -1,6 +1,13 @@
 package sqljobs_test
 
-import "testing"
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
+)
 
 func TestOrderOfArrival(t *testing.T) {
 	t.Chdir(t.TempDir())
@@ -48,4 +55,29 @@ func TestARetractionHasTheProcessingTimeOfItsInsert(t *testing.T) {
 	play(t, script)
 	expect(t, "stamped", "id note", "1,1 2,2")
 	expect(t, "newest", "id", "2")
+}
+
+func TestAnInsertCanSortByEventTime(t *testing.T) {
+	tier.Integration(t)
+	j := newTTLJob(t, appendTo("out", "", "select v from e order by at"))
+	j.Put("e/unsorted.csv", `at,k,v
+2026-01-01 00:00:40,a,5
+2026-01-01 00:00:10,b,7
+2026-01-01 00:00:30,c,9
+2026-01-01 00:00:20,d,2
+2026-01-02 00:00:00,e,0
+`)
+	j.Expect("run --until-idle", 0)
+	paths, err := filepath.Glob(j.Dir + "/out/*.jsonl")
+	j.Check(err)
+	var got []string
+	for _, path := range paths {
+		text, err := os.ReadFile(path)
+		j.Check(err)
+		got = append(got, strings.Fields(string(text))...)
+	}
+	// The last row still waits for the watermark.
+	if want := `{"v":7} {"v":2} {"v":9} {"v":5}`; strings.Join(got, " ") != want {
+		t.Errorf("the sink has %s, want %s", got, want)
+	}
 }

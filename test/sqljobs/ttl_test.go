@@ -237,3 +237,35 @@ func TestPlansWarnOfUnboundedState(t *testing.T) {
 		})
 	}
 }
+
+// These queries need no TTL, because the watermark proves which state they no longer need.
+func TestTheWatermarkKeepsStateFlat(t *testing.T) {
+	tier.Integration(t)
+	const days, keys = 64, 200
+	j := newTTLJob(t, appendTo("corrected", ", changes = true",
+		"select k, window_end, sum(v) from tumble(e, '1 hour', lateness => '3 hours') group by k, window_end")+
+		appendTo("paired", "", "select a.k, b.v from e a join e b on a.k = b.k and a.at::date = b.at::date")+
+		"create materialized view daily as select window_end, count(distinct k) n from tumble(e, '1 day') group by 1")
+	names := []string{"corrected", "paired", "daily"}
+	early, late := map[string]int64{}, map[string]int64{} // peaks, because compactions come and go
+	for day := range days {
+		var rows []string
+		for i := range keys {
+			rows = append(rows, fmt.Sprintf("key-%d-%d,1", day, i))
+		}
+		j.play(day, rows...)
+		peaks := late
+		if day < days/4 {
+			peaks = early
+		}
+		for name, size := range j.stateBytes() {
+			peaks[name] = max(peaks[name], size)
+		}
+	}
+	for _, name := range names {
+		if early[name] == 0 || late[name] > 2*early[name] {
+			t.Errorf("the state of %s has grown from %d to %d bytes", name, early[name], late[name])
+		}
+	}
+	j.wantRows("select sum(n) from j.daily", fmt.Sprint(days*keys)) // including the open window
+}
