@@ -241,3 +241,18 @@ func (c *clusterRig) randomStep(r *rand.Rand) {
 		c.wait(time.Duration(1<<r.IntN(8)) * time.Second / 2)
 	}
 }
+
+// After a rescale to one partition, a group may own nothing but an open output.
+func TestOnlyWorkerInheritsTheOutputOfAnIdleGroup(t *testing.T) {
+	manifest := clusterManifest(1, 1)
+	manifest.Stages = append(manifest.Stages, &pb.Stage{Id: 2, Partitions: checkpoint.EvenPartitions(1)})
+	manifest.Groups = []*pb.Group{{Id: 0}, {Id: 1}}
+	manifest.Outputs = []*pb.Output{{Group: 1}}
+	c := &clusterRig{t: t, now: time.Unix(1000, 0)}
+	c.begin(manifest)
+	c.join("a")
+	c.wait(settle)
+	if out := c.m.manifest.Outputs[0]; c.groups["a"] == nil || out.Group != c.groups["a"].Group {
+		t.Errorf("the output belongs to group %d, but the only worker has the assignment %v", out.Group, c.groups["a"])
+	}
+}
