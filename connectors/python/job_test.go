@@ -107,6 +107,27 @@ func TestInvocationsCountEachMessageOnce(t *testing.T) {
 	}
 }
 
+// The results that edits add drop the same messages as the first one, whichever columns they read.
+func TestNewResultsShareTheIDsOfAQueue(t *testing.T) {
+	w := newJob(t, `create table src (id text, n int, m int, k int) with (connector = 'python',
+			handler = 'handlers:Queue', args.folder = 'DIR', id_column = 'id', id_retention = '1 day');`)
+	for i, added := range []string{
+		"create materialized view v as select sum(n) from src;",
+		"create materialized view w as select sum(m) from src;",
+		"",
+		`create table out with (connector = 'file', url = 'DIR/out', format = 'jsonl');
+			insert into out select k from src;`,
+		"create materialized view x as select count(*) from src;",
+	} {
+		w.Text += added
+		w.Put("again.msg", `{"id":"a","n":10,"m":10,"k":10}`)
+		w.Put("new.msg", fmt.Sprintf(`{"id":"%d","n":1,"m":1,"k":1}`, i))
+		w.Expect("run --until-idle", 0)
+	}
+	wantRows(t, w, "select * from j.v, j.w, j.x", "15,4,1")
+	w.WantOutput(`{"k":1}`, `{"k":1}`)
+}
+
 func TestSplitsMoveBetweenWorkers(t *testing.T) {
 	w := newJob(t, "")
 	text := `create table src (n int) with (connector = 'python', handler = 'handlers:Lines',

@@ -56,6 +56,9 @@ func (m *merger) build(n *plan.Node, need needs) *placed {
 }
 
 func (m *merger) buildOnce(n *plan.Node, need needs) *placed {
+	if p := m.sharedIDs(n); p != nil {
+		return p
+	}
 	switch {
 	case n.Source != nil:
 		return m.reader(n)

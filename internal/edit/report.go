@@ -44,6 +44,7 @@ func (m *merger) report(p *merged) Decision {
 	r.change.Suspended = proto.CloneOf(&pb.Manifest{Suspended: m.manifest.Suspended}).Suspended
 	r.job()
 	recopied := r.sources()
+	r.ids()
 	kept := r.tables()
 	r.views()
 	changedSinks := r.sinks(recopied, kept)

@@ -35,7 +35,8 @@ func TestOnlyTheFirstRowOfAnIDTakesEffect(t *testing.T) {
 	j.wantRows("table j.pairs", "6")
 
 	j.Text += "create materialized view added as select count(*) from e;"
-	j.play(22, "d,70", "e,2")
+	j.put(22, "d,70", "e,2")
+	j.Expect("run --until-idle --allow-state-loss", 0)
 	j.wantRows("table j.added", "5")
 	j.wantRows("table j.total", "5,12")
 }
@@ -48,6 +49,18 @@ func TestAnIDCountsAgainAfterItsRetention(t *testing.T) {
 	j.play(0, "a,2")
 	j.wantRows("table j.kept", "a,1", "a,2")
 	j.wantRows("table j.counts", "a,2")
+}
+
+func TestARetryMayReadTheIDsAgain(t *testing.T) {
+	tier.Integration(t)
+	j := newIDJob(t, "1h", "create materialized view total as select sum(v) from e;")
+	j.Edit("*.csv'", "*.csv', watch = '1s'")
+	j.play(0, "a,0")
+	j.Text += "create materialized view faulty as select 1 / v from e;"
+	j.Expect("run --until-idle --on-bad-record fail --allow-state-loss", 2, "has failed")
+	j.put(1, "b,1")
+	j.Expect("run --until-idle", 0, "may keep other rows of an id")
+	j.wantRows("table j.faulty", "1")
 }
 
 func TestAnIDMayBeComputed(t *testing.T) {
