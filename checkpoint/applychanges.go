@@ -9,6 +9,7 @@ import (
 
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/base"
 )
 
 // applyAll changes the manifest. It cannot fail, because everything has been checked before.
@@ -111,7 +112,10 @@ func (f *applier) applySplits() {
 		sp.Position, sp.Rows, sp.Ended, sp.Done, sp.Dead = s.Position, s.Rows, s.Ended, s.Done, s.Dead
 		sp.Idle, sp.Joined, sp.ReadUs = s.Idle, sp.Added != 0, s.ReadUs
 		sp.Problem, sp.Interrupted = s.Problem, s.Interrupted
-		sp.DeferredUs, sp.Ahead = s.DeferredUs, s.Ahead
+		sp.Ahead = s.Ahead
+		if !hasInheritedSince(sp, s) {
+			sp.DeferredUs = s.DeferredUs
+		}
 		sp.Copy = copyAfter(sp.Copy, s.Copying)
 		f.applyReaderState(sp, s)
 		for _, t := range s.Truncations {
@@ -123,6 +127,16 @@ func (f *applier) applySplits() {
 			sp.WatermarkUs, sp.HasWatermark = s.WatermarkUs, true
 		}
 	}
+}
+
+// hasInheritedSince reports whether an unread split has a deferred watermark from a predecessor,
+// which the worker had not seen when it made its report.
+func hasInheritedSince(sp *pb.Split, report *pb.ReportSplit) bool {
+	seen := WatermarkOf(report)
+	if report.DeferredUs != nil {
+		seen = max(seen, base.Time(*report.DeferredUs))
+	}
+	return report.Rows == 0 && sp.DeferredUs != nil && base.Time(*sp.DeferredUs) > seen
 }
 
 func (f *applier) applyPartitions() {

@@ -310,12 +310,19 @@ func inheritWatermarks(src *pb.Source) {
 
 // inheritWatermark raises a waiting split's watermark to the minimum of its predecessors, so that
 // it does not stall event time, and removes finished predecessors from After. A predecessor that
-// ended without a watermark, such as an empty file, is ignored.
+// ended without a watermark, such as an empty file, is ignored. If a predecessor has ended among
+// unordered rows, these continue in the split, so the watermark that it inherits is deferred.
 func inheritWatermark(s *pb.Split, all map[string]*pb.Split) {
 	watermark := base.EndOfTime
 	s.After = slices.DeleteFunc(s.After, func(id string) bool {
 		x := all[id]
 		if x == nil || (x.Ended && !x.HasWatermark) {
+			return true
+		}
+		if x.Ended && x.DeferredUs != nil { // a shard that was closed before the job had caught up
+			if s.DeferredUs == nil || *x.DeferredUs > *s.DeferredUs {
+				s.DeferredUs = new(*x.DeferredUs)
+			}
 			return true
 		}
 		if !x.HasWatermark {

@@ -83,6 +83,24 @@ func TestDiscoveredMissing(t *testing.T) {
 	}
 }
 
+// The backlog of a stream continues in the children of a closed shard.
+func TestSuccessorsInheritADeferredWatermark(t *testing.T) {
+	parent := &pb.Split{Id: "p", Bounded: true, Ended: true, Rows: 3}
+	parent.WatermarkUs, parent.HasWatermark, parent.DeferredUs = 60, true, new(int64(60))
+	child := &pb.Split{Id: "child", After: []string{"p"}}
+	src := liveManifest(parent, child).Sources[0]
+	inheritWatermarks(src)
+	if watermark, _ := SourceWatermark(src); watermark != base.NoTime || child.GetDeferredUs() != 60 {
+		t.Errorf("the watermark is %d and the child is %v, want only a deferred watermark of 60", watermark, child)
+	}
+	if !hasInheritedSince(child, &pb.ReportSplit{}) {
+		t.Error("an earlier report would remove the deferred watermark")
+	}
+	if hasInheritedSince(child, &pb.ReportSplit{WatermarkUs: 60, HasWatermark: true}) {
+		t.Error("the deferred watermark would outlast the backlog")
+	}
+}
+
 // The children of a shard appear after the shard has ended, and continue where it ended.
 func TestDiscoveredSuccessors(t *testing.T) {
 	parent := &pb.Split{Id: "p", Rows: 3, WatermarkUs: 60, HasWatermark: true}

@@ -18,6 +18,10 @@ type SourceCapabilities struct {
 	Archives bool
 	// StartsAtEnd means that a new source skips the rows that exist when it is first described.
 	StartsAtEnd bool
+	// Backlog is set by a log or a queue, whose splits may hold rows before the job first reads
+	// them. These rows may have been loaded in any order, so the engine treats them as
+	// Chunk.Unordered. The readers must implement EndProber.
+	Backlog Backlog
 	// Fixed means that Describe always returns the same splits, such as a single file, so the source
 	// ends with them. Otherwise a run with --until-idle holds back the watermark after the last row,
 	// because a later run may find more.
@@ -54,6 +58,20 @@ type SourceCapabilities struct {
 
 // DefaultDiscoverEvery is the interval for sources whose splits rarely change.
 const DefaultDiscoverEvery = 30 * time.Second
+
+// Backlog says how the engine finds the end of the rows that a split holds when it is first read.
+type Backlog uint8
+
+// The kinds of backlog.
+const (
+	// NoBacklog suits generated rows, and readers that set Chunk.Unordered themselves.
+	NoBacklog Backlog = iota
+	// ProbedBacklog ends when the reader first reaches the end of a probe.
+	ProbedBacklog
+	// OpenEndedBacklog suits a reader whose probe may never end under constant writes. The backlog
+	// also ends when the watermark of its rows passes the time at which the reader was opened.
+	OpenEndedBacklog
+)
 
 // ColumnsOrigin says who decides on the columns of a source.
 type ColumnsOrigin uint8

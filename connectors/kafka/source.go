@@ -88,6 +88,7 @@ func (s Source) Capabilities() connectors.SourceCapabilities {
 		DiscoverEvery: max(0, cmp.Or(s.DiscoverEvery, connectors.DefaultDiscoverEvery)),
 		Changes:       s.readsChanges(),
 		StartsAtEnd:   s.Start.latest,
+		Backlog:       connectors.ProbedBacklog,
 		Columns:       connectors.DeclaredIf(s.Schema != nil || s.Like != nil),
 	}
 }

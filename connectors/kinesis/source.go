@@ -83,6 +83,7 @@ func (s Source) Capabilities() connectors.SourceCapabilities {
 		Location:      "kinesis " + s.Stream,
 		DiscoverEvery: connectors.DefaultDiscoverEvery,
 		StartsAtEnd:   s.Start == Latest,
+		Backlog:       connectors.ProbedBacklog,
 		Columns:       connectors.DeclaredIf(s.Schema != nil || s.Like != nil),
 	}
 }

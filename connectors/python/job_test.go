@@ -128,6 +128,31 @@ func TestNewResultsShareTheIDsOfAQueue(t *testing.T) {
 	w.WantOutput(`{"k":1}`, `{"k":1}`)
 }
 
+func TestTheFirstRowsOfAHandlerAreNeverLate(t *testing.T) {
+	w := newJob(t, `create table src (at timestamp, watermark for at as at)
+			with (connector = 'python', handler = 'handlers:Lines', args.folder = 'DIR', args.size = 1);
+		create materialized view v with (emit = 'final') as
+			select count(*) from tumble(src, interval '1 day') group by window_start`)
+	for range 3 {
+		appendLines(t, w.Dir, "a", `{"at":"2020-01-01T00:00:00"}`, `{"at":"2020-01-05T00:00:00"}`)
+	}
+	w.Expect("run --until-idle", 0)
+	wantRows(t, w, "table j.v", "3")
+}
+
+func TestTheWatermarkOfAHandlerThatNeverCatchesUp(t *testing.T) {
+	tier.Integration(t)
+	const text = `create table src (at timestamptz, watermark for at as at)
+			with (connector = 'python', handler = 'handlers:Busy');
+		create materialized view v as select count(*) from tumble(src, interval '1 second') group by window_start`
+	c := runtest.NewCluster(t, func() *sabot.Job { return sqljob.Parse("meters.sql", text, nil) })
+	coordinator := c.Coordinator()
+	c.Worker("first")
+	c.Wait(coordinator, "a watermark", func(m *pb.Manifest) bool {
+		return checkpoint.SourceOf(m, "src").GetHasWatermark()
+	})
+}
+
 func TestSplitsMoveBetweenWorkers(t *testing.T) {
 	w := newJob(t, "")
 	text := `create table src (n int) with (connector = 'python', handler = 'handlers:Lines',

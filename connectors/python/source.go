@@ -62,6 +62,7 @@ func (s source) Capabilities() connectors.SourceCapabilities {
 		Location: s.location(),
 		Columns:  connectors.DeclaredColumns,
 		Changes:  len(s.key) > 0,
+		Backlog:  connectors.OpenEndedBacklog,
 		// A second reader of a queue would take messages away from the first.
 		Transient: s.has("committed"),
 	}

@@ -66,6 +66,7 @@ func (s sequence) Capabilities() connectors.SourceCapabilities {
 		Columns:       connectors.DeclaredIf(s.first.Capabilities().Columns == connectors.DeclaredColumns),
 		DiscoverEvery: next.DiscoverEvery,
 		Archives:      next.Archives,
+		Backlog:       next.Backlog,
 		TimeBounds:    s.timeBounds,
 	}
 }

@@ -93,6 +93,13 @@ class Many:
         yield [{"n": n} for n in range(20000)], 1
 
 
+class Busy:
+    def read(self, split, position):
+        while True:
+            position = (position or 0) + 1
+            yield [{"at": datetime.now(timezone.utc)}], position
+
+
 class Faulty:
     """Yields the numbers from 1 to 3, with a fault before the last one for as long as a file exists."""
 

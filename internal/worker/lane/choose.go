@@ -26,7 +26,7 @@ func (l *sourceLane) next(now time.Time) (*activeSplit, base.Time) {
 // alignedAt returns watermark, unless the split need not wait for other lanes. The watermark of unordered
 // rows stands still while they are read, so lanes that waited for each other would read one file at a time.
 func (s *activeSplit) alignedAt(watermark base.Time) base.Time {
-	if s.unordered {
+	if s.defersWatermark() {
 		return base.NoTime
 	}
 	return watermark

@@ -144,6 +144,10 @@ func (l *sourceLane) noteRead(splits []*activeSplit, hasRecords bool) {
 			if s.drained {
 				l.reach(s)
 			}
+		case s.inBacklog:
+			if p.reached || s.hasCaughtUpWith(splits[0].openedAt) {
+				l.endBacklog(s)
+			}
 		case !p.reached || p.round < l.rounds.open:
 			// A truncation may have kept the reader from being probed in this round.
 		case s.reached > 0 || s.drained || (wasReached && hasRecords):

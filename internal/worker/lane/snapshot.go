@@ -91,6 +91,7 @@ type splitState struct {
 	dead      int64
 	watermark base.Time
 	deferred  base.Time      // the watermark of all rows so far; it applies once unordered rows end
+	inBacklog bool           // it has yet to catch up for the first time; see connectors.Backlog
 	ahead     timers.Pending // as of the last snapshot
 	done      float64
 	ended     bool

@@ -68,6 +68,7 @@ func (l *sourceLane) nextChunk(ctx context.Context, s *activeSplit) (connectors.
 		if err := s.open(ctx, req, l.wake); err != nil {
 			return connectors.Chunk{}, err
 		}
+		s.openedAt = base.TimeOf(began)
 		l.scheduler.opened(began, l.clock.Now())
 	}
 	s.probe.begin(l.rounds.open)

@@ -43,7 +43,8 @@ type sourceInput struct {
 	assigners    []*stateless.TimeAssigner // as in plan.Watermarks
 	idle         time.Duration             // idle timeout
 	watermarks   plan.Watermarks
-	where        *plan.Expr // pushed-down predicate; may be nil
+	backlog      connectors.Backlog // NoBacklog unless the order of its rows could make some late
+	where        *plan.Expr         // pushed-down predicate; may be nil
 	recorder     *recorder
 	pacer        *callPacer // nil if its rows wait for no calls
 	flow         *Counter
@@ -132,6 +133,7 @@ type activeSplit struct {
 	until    int64               // and so are rows from this one on
 	lastRead uint64              // value of sourceLane.reads at the last read
 	silence  timers.IdleDetector // how long the reader has had no rows
+	openedAt base.Time           // of its reader
 	retry    time.Time           // time of the next poll
 	parked   bool                // closed by the scheduler; reopens at its position
 	notifies bool                // the reader is a connectors.Notifier
@@ -237,7 +239,7 @@ func (s *activeSplit) monitored(ctx context.Context) context.Context {
 func (s *activeSplit) noteEmpty(now time.Time) (nothing bool) {
 	idle := s.in.idle
 	lag, _ := s.lag()
-	if nothing = lag.Empty(); nothing && !lag.Uncommitted && !s.unordered {
+	if nothing = lag.Empty(); nothing && !lag.Uncommitted && !s.defersWatermark() {
 		s.silence.RecordEmpty(now, idle)
 	} else {
 		s.silence.RecordUnknown(now)

@@ -13,6 +13,10 @@ import (
 // An event time reaches the watermark of its split in up to three steps. While it is ahead of the clock,
 // it waits in assignedTimes.ahead. While unordered rows may follow, it waits in splitState.deferred.
 // Checkpoints store both, so a restart does not change which windows close.
+//
+// The backlog of a log counts as unordered. A split is in its backlog from its first row until it
+// has caught up. Meanwhile its checkpoints always have pb.Split.DeferredUs, by which a restart
+// recognizes it.
 
 // assignedTimes describes the event times that one assigner has given to the rows of a split.
 type assignedTimes struct {
@@ -26,6 +30,7 @@ func (s *activeSplit) resumeTimes(committed *pb.Split) {
 	if committed.DeferredUs != nil {
 		s.deferred = base.Time(*committed.DeferredUs)
 	}
+	s.inBacklog = s.in.backlog != connectors.NoBacklog && (committed.Rows == 0 || committed.DeferredUs != nil)
 	s.assigned = make([]assignedTimes, len(s.in.assigners))
 	for i := range s.assigned {
 		s.assigned[i].watermark = base.NoTime
@@ -46,7 +51,8 @@ func (s *activeSplit) storedAhead() timers.Pending {
 
 // storedDeferred returns the value of pb.Split.DeferredUs.
 func (s *splitState) storedDeferred() *int64 {
-	if s.deferred <= s.watermark {
+	hasBegunBacklog := s.inBacklog && (s.rows > 0 || s.deferred != base.NoTime)
+	if s.deferred <= s.watermark && !hasBegunBacklog {
 		return nil
 	}
 	return new(int64(s.deferred))
@@ -83,15 +89,34 @@ func (s *activeSplit) assign(assigner int, watermark base.Time) {
 func (s *activeSplit) advanceAfter(chunk connectors.Chunk) {
 	s.unordered = chunk.Unordered && !s.in.watermarks.Ordered
 	switch {
-	case !s.unordered:
+	case !s.defersWatermark():
 		s.watermark = max(s.watermark, s.deferred)
 	case !chunk.NotBefore.IsZero():
 		s.watermark = max(s.watermark, min(s.deferred, base.TimeOf(chunk.NotBefore)))
 	}
 }
 
-// endUnordered advances the watermark of a split that has no further rows.
+// defersWatermark reports whether rows of any event time may follow.
+func (s *activeSplit) defersWatermark() bool { return s.unordered || (s.inBacklog && !s.ended) }
+
+// endUnordered advances the watermark of a split that has ended. If the split is in its backlog, it
+// remains so, because the backlog continues in its successors.
 func (s *activeSplit) endUnordered() { s.advanceAfter(connectors.Chunk{}) }
+
+// hasCaughtUpWith reports whether a connectors.OpenEndedBacklog has reached the rows of a time.
+func (s *activeSplit) hasCaughtUpWith(at base.Time) bool {
+	return s.in.backlog == connectors.OpenEndedBacklog && s.deferred >= at
+}
+
+// endBacklog advances the watermark of a split past the rows of its backlog.
+func (l *sourceLane) endBacklog(s *activeSplit) {
+	if s.storedDeferred() != nil {
+		l.dirty.Store(true)
+	}
+	s.inBacklog = false
+	s.advanceAfter(connectors.Chunk{Unordered: s.unordered})
+	s.pollAgain() // The empty polls so far have not counted toward idleness.
+}
 
 // awaitsClock reports whether the split has had rows that were ahead of the clock, and do not count yet.
 func (s *activeSplit) awaitsClock() bool {
@@ -112,7 +137,7 @@ func (s *activeSplit) hasEndedAhead() bool {
 // admitDueTimes advances the watermark by the rows whose time has come, and reports whether it has risen.
 // The split must have no rows left, or the backlog of an outage would be late.
 func (s *activeSplit) admitDueTimes(now time.Time) bool {
-	if s.unordered || !s.awaitsClock() {
+	if s.defersWatermark() || !s.awaitsClock() {
 		return false
 	}
 	for i, a := range s.in.assigners {

@@ -120,6 +120,9 @@ func (l *lane) committedWatermark(inputs []uint32) base.Time {
 // connectAssigners finds the lane's instances of the nodes that generate a source's watermarks.
 func (l *sourceLane) connectAssigners(in *sourceInput, w plan.Watermarks) {
 	in.idle, in.watermarks = w.Idle, w
+	if w.Timed() && !w.Ordered {
+		in.backlog = in.impl.Capabilities().Backlog
+	}
 	for _, spec := range w.Assigners {
 		a := in.time
 		if i := slices.IndexFunc(l.nodes, func(n *node) bool { return n.name == spec.Name }); i >= 0 {

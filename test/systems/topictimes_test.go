@@ -1,0 +1,110 @@
+package systems
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kfake"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/testutil/runtest"
+	"github.com/sabot-stream/sabot/objstore/file"
+	"github.com/sabot-stream/sabot/run"
+	"github.com/sabot-stream/sabot/sql"
+	"github.com/sabot-stream/sabot/sql/sqljob"
+)
+
+// topicJob is a job in which TOPIC stands for the options of a topic with two partitions.
+type topicJob struct {
+	*runtest.Workspace
+	client *kgo.Client
+}
+
+func newTopicJob(t *testing.T, text string) topicJob {
+	w := sqlWorkspace(t, text)
+	broker, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(2, "events"))
+	w.Check(err)
+	t.Cleanup(broker.Close)
+	client, err := kgo.NewClient(kgo.SeedBrokers(broker.ListenAddrs()...), kgo.DefaultProduceTopic("events"),
+		kgo.RecordPartitioner(kgo.ManualPartitioner()))
+	w.Check(err)
+	t.Cleanup(client.Close)
+	w.Edit("TOPIC", "connector = 'kafka', topic = 'events', brokers = '"+broker.ListenAddrs()[0]+"'")
+	return topicJob{w, client}
+}
+
+func (j topicJob) produce(records ...*kgo.Record) {
+	j.Check(j.client.ProduceSync(j.Context(), records...).FirstErr())
+}
+
+func (j topicJob) want(query, want string) {
+	j.Helper()
+	bucket, err := file.Open(j.Bucket(), file.Options{})
+	j.Check(err)
+	db := sql.Open(sql.Options{Bucket: bucket})
+	defer db.Close()
+	var out strings.Builder
+	j.Check(db.Session().Run(j.Context(), "query", query, sql.CSV(&out)))
+	if got := strings.Join(strings.Fields(out.String())[1:], " "); got != want {
+		j.Fatalf("%s: got %q, want %q", query, got, want)
+	}
+}
+
+func atMinute(n int) time.Time { return time.Date(2020, 1, 1, 0, n, 0, 0, time.UTC) }
+
+// loadDevices writes 101 minutes of one device after another.
+func (j topicJob) loadDevices(devices int) {
+	var records []*kgo.Record
+	for device := range devices {
+		for minute := range 101 {
+			records = append(records,
+				&kgo.Record{Partition: int32(device % 2), Timestamp: atMinute(minute), Value: []byte(`{"n": 1}`)})
+		}
+	}
+	j.produce(records...)
+}
+
+const timedTopic = `create table e (n int, _timestamp timestamptz, watermark for _timestamp as _timestamp)
+	with (TOPIC);`
+
+func closedWindows(name string, minutes int) string {
+	return fmt.Sprintf(`create materialized view %s with (emit = 'final') as
+		select count(*) n from tumble(e, interval '%d minutes') group by window_start;`, name, minutes)
+}
+
+func TestTheBacklogOfATopicIsNeverLate(t *testing.T) {
+	j := newTopicJob(t, timedTopic+closedWindows("v", 10))
+	j.loadDevices(10)
+	j.Expect("run --until-idle --rate 3000", 0)
+	j.want("select sum(n) from j.v", "1000")
+
+	// These rows are late for the first view, and part of the backlog of the second.
+	j.loadDevices(2)
+	j.Text += closedWindows("added", 5)
+	j.Expect("run --until-idle --rate 3000", 0)
+	j.want("select sum(n) from j.v", "1000")
+	j.want("select sum(n) from j.added", "1200")
+}
+
+func TestABacklogOutlastsARestart(t *testing.T) {
+	j := newTopicJob(t, timedTopic+closedWindows("v", 10))
+	j.loadDevices(2000) // At the cluster's rate, these outlast the test's timeout.
+	job := func() *sabot.Job { return sqljob.Parse("meters.sql", j.Text, nil, j.Connectors...) }
+	c := runtest.NewCluster(t, job)
+	bucket, err := file.Open(j.Bucket(), file.Options{})
+	j.Check(err)
+	c.Bucket, c.Opt.Rate = bucket, 1000
+	coordinator, worker := c.Coordinator(), c.Worker("first")
+	c.Wait(coordinator, "the first devices", func(m *pb.Manifest) bool { return checkpoint.RowsRead(m) > 400 })
+	coordinator.Kill()
+	worker.Kill()
+
+	_, err = run.Run(t.Context(), job(), run.Options{Store: bucket, UntilIdle: true, Log: c.Opt.Log})
+	j.Check(err)
+	j.want("select sum(n) from meters.v", "200000")
+}
