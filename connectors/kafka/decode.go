@@ -20,11 +20,14 @@ import (
 const (
 	KeyColumn       = "_key"       // any type; see Source.KeyFormat
 	HeadersColumn   = "_headers"   // string: a JSON object
-	TimestampColumn = "_timestamp" // timestamptz: set by the producer or, for some topics, by the broker
+	TimestampColumn = "_timestamp" // timestamptz: set by the producer or the broker; null if by neither
 	TopicColumn     = "_topic"     // string
 	PartitionColumn = "_partition" // int32
 	OffsetColumn    = "_offset"    // int64
 )
+
+// noTimestamp is the timestamp of a record that has none.
+const noTimestamp = -1
 
 var metadataColumns = metadata.Columns{
 	{Name: KeyColumn},
@@ -121,7 +124,9 @@ func (d *decoder) appendMetadata(ctx context.Context, to *batch.Builder, rec *re
 		}
 		to.AppendBytes(d.headers, text)
 	}
-	if d.timestamp >= 0 {
+	if d.timestamp >= 0 && rec.ms == noTimestamp {
+		to.AppendNull(d.timestamp)
+	} else if d.timestamp >= 0 {
 		to.AppendInt(d.timestamp, rec.ms*1000)
 	}
 	if d.topic >= 0 {

@@ -108,3 +108,24 @@ func TestABacklogOutlastsARestart(t *testing.T) {
 	j.Check(err)
 	j.want("select sum(n) from meters.v", "200000")
 }
+
+func TestARecordWithoutATimestamp(t *testing.T) {
+	const sums = "create materialized view v with (state_ttl = '1 hour') as select n, count(*) from e group by n"
+	records := func() []*kgo.Record {
+		return []*kgo.Record{
+			{Timestamp: atMinute(0), Value: []byte(`{"n": 1}`)},
+			{Timestamp: time.UnixMilli(-1), Value: []byte(`{"n": 2, "sent": "2020-01-01T00:01:00Z"}`)},
+		}
+	}
+	j := newTopicJob(t, timedTopic+sums)
+	j.produce(records()...)
+	j.Expect("run --until-idle", 0)
+	j.Expect("dead-letters ls", 0, "is null")
+	j.want("table j.v", "1,1")
+
+	j = newTopicJob(t, `create table e (n int, sent timestamptz, _timestamp timestamptz,
+		at as coalesce(_timestamp, sent), watermark for at as at) with (TOPIC);`+sums)
+	j.produce(records()...)
+	j.Expect("run --until-idle", 0)
+	j.want("table j.v order by n", "1,1 2,1")
+}
