@@ -119,6 +119,62 @@ func TestALateVersionAppliesToLaterEvents(t *testing.T) {
 	expect(t, "v", "id price", "1,10 2,20 3,10")
 }
 
+// Each key has the changes of one case. Those after the slash arrive in a second run.
+func TestVersionsAndDeletesOutOfOrder(t *testing.T) {
+	tier.Integration(t)
+	t.Chdir(t.TempDir())
+	// A change is its operation, its minute, which is also its price, and the minute of its commit.
+	cases := []struct{ changes, want string }{
+		{"c,10,10 d,10,40 u,30,30 /", "10 30 0 0"},
+		{"c,10,10 d,10,40 / u,30,31 u,20,21", "20 30 0 0"},
+		{"d,10,40 / c,10,10", "10 10 0 0"},
+		{"c,10,10 d,10,40 c,50,50 / u,20,20 u,30,30", "20 30 0 50"},
+		{"c,10,10 d,10,20 c,30,30 d,30,40 / u,15,15", "0 30 0 0"},
+		{"c,10,10 c,50,50 / d,10,40", "10 10 0 50"},
+		{"c,2,2 d,2,4 / u,3,3", "0 0 0 0"},           // the watermark has passed the delete
+		{"c,10,10 d,10,40 / c,30,40", "10 30 30 30"}, // the row is inserted again with an earlier time
+		{"c,10,10 d,10,- / c,30,30", "10 30 30 30"},  // the time of the delete is estimated as 50
+	}
+	var files [2]string
+	var want []string
+	sales := "at,id,k\n"
+	for k, c := range cases {
+		for file, changes := range strings.Split(c.changes, "/") {
+			for _, change := range strings.Fields(changes) {
+				files[file] += committedPriceEvent(k, change)
+			}
+		}
+		for i, price := range strings.Fields(c.want) {
+			minute := 25 + 10*i
+			sales += fmt.Sprintf("%s,%d,%d\n", minuteOf(minute), minute, k)
+			want = append(want, fmt.Sprintf("%d,%d,%s", k, minute, price))
+		}
+	}
+	script := strings.ReplaceAll(watched(salesAndPrices), "at as at", "at as at - interval '45 minutes'") +
+		"create materialized view v as select s.k, id, coalesce(price, 0) price from sales s left join" + asOfSale
+	write(t, "p-1.jsonl", files[0])
+	write(t, "s-1.csv", sales+minuteOf(200)+",0,0\n")
+	play(t, script)
+	write(t, "p-2.jsonl", files[1]+priceEvent(200, -1, 0))
+	play(t, script)
+	expect(t, "v", "k id price", sorted(want))
+}
+
+// committedPriceEvent returns the event for a change of TestVersionsAndDeletesOutOfOrder.
+func committedPriceEvent(k int, change string) string {
+	var op rune
+	var minute, commit int
+	image, source := "after", ""
+	if _, err := fmt.Sscanf(change, "%c,%d,%d", &op, &minute, &commit); err == nil {
+		source = fmt.Sprintf(`"ts_ms":%d`, time.Date(2000, 1, 1, 0, commit, 0, 0, time.UTC).UnixMilli())
+	}
+	if op == 'd' {
+		image = "before"
+	}
+	return fmt.Sprintf(`{"op":"%c",%q:{"k":%d,"price":%d,"at":%q},"source":{%s}}`+"\n",
+		op, image, k, minute, minuteOf(minute), source)
+}
+
 func TestVersionsOfTheLatestRows(t *testing.T) {
 	t.Chdir(t.TempDir())
 	write(t, "s-1.csv", fmt.Sprintf("at,id,k\n%[1]s,9,1\n%[1]s,5,1\n%[2]s,7,1\n%[3]s,0,0\n",

@@ -129,3 +129,19 @@ func TestARecordWithoutATimestamp(t *testing.T) {
 	j.Expect("run --until-idle", 0)
 	j.want("table j.v order by n", "1,1 2,1")
 }
+
+func TestAnOlderRecordDoesNotUndoATombstone(t *testing.T) {
+	j := newTopicJob(t, `create table prices (_key text primary key, price int, _timestamp timestamptz,
+			watermark for _timestamp as _timestamp) with (TOPIC, compacted = true);
+		create table sales (at timestamptz, k text, watermark for at as at) with (connector = 'file', url = 'DIR/s.csv');
+		create materialized view v as select at, coalesce(price, 0) price
+			from sales s left join prices for system_time as of s.at p on p._key = s.k`)
+	j.Put("s.csv", "at,k\n2020-01-01T00:35:00Z,a\n2020-01-01T00:45:00Z,a\n")
+	j.produce(
+		&kgo.Record{Key: []byte("a"), Timestamp: atMinute(10), Value: []byte(`{"price": 10}`)},
+		&kgo.Record{Key: []byte("a"), Timestamp: atMinute(40)},
+		&kgo.Record{Key: []byte("a"), Timestamp: atMinute(30), Value: []byte(`{"price": 30}`)},
+		&kgo.Record{Key: []byte("z"), Timestamp: atMinute(99), Value: []byte(`{"price": 99}`)})
+	j.Expect("run --until-idle", 0)
+	j.want("select price from j.v order by at", "30 0")
+}

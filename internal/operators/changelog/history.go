@@ -71,6 +71,10 @@ type historyWriter struct {
 	at       base.Time
 	isDelete bool
 	old      []objstate.Column // like the table's columns; the packed one has the replaced row, if there is one
+
+	// Either of these makes a version an update instead of an insert, which tells an as-of join
+	// that the later deletes of its key remain in effect.
+	precedesVersion, precedesDelete bool
 }
 
 func newHistoryWriter(n *operator.Node, rows *rowstore.Rows) *historyWriter {
@@ -85,8 +89,8 @@ func newHistoryWriter(n *operator.Node, rows *rowstore.Rows) *historyWriter {
 	}
 }
 
-// begin starts the change in a row of b, and returns the event time of its new row. stored is that
-// of the old one.
+// begin starts the change in a row of b, and returns the event time to store with its new row.
+// stored is the time that is stored with the old row.
 func (h *historyWriter) begin(b *batch.Batch, row int, op string, stored base.Time) int64 {
 	h.isDelete = op == connectors.OpDelete
 	h.at = changecodec.TimeAt(b.Cols[h.width], row)
@@ -100,22 +104,29 @@ func (h *historyWriter) begin(b *batch.Batch, row int, op string, stored base.Ti
 	default:
 		h.at = own
 	}
+	h.precedesVersion = h.as == plan.Versions && h.at < stored
+	if h.precedesVersion {
+		return int64(stored)
+	}
 	return int64(h.at)
 }
 
+// beginDelete is begin for a delete whose time is known.
+func (h *historyWriter) beginDelete(at base.Time) { h.isDelete, h.at = true, at }
+
 // noteTruncation records the time of a truncation from batch.Batch.TruncateAt.
 func (h *historyWriter) noteTruncation(encoded []byte, isVersion bool) {
-	h.truncatedAt = base.NoTime
 	if !isVersion {
 		h.truncatedAt = changecodec.DecodeTime(encoded)
-	} else if v, _ := connectors.ParseChangeVersion(encoded); v.Millis != 0 {
-		h.truncatedAt = base.Time(v.Millis * 1000)
+		return
 	}
+	v, _ := connectors.ParseChangeVersion(encoded)
+	h.truncatedAt = commitTime(v)
 }
 
 // beginTruncated is begin for a row that a truncation deletes.
 func (h *historyWriter) beginTruncated(stored base.Time) {
-	h.isDelete, h.at = true, max(h.truncatedAt, stored)
+	h.beginDelete(max(h.truncatedAt, stored))
 }
 
 // emit adds the stored row of a key, which begins if sign is positive and otherwise ends.
@@ -131,6 +142,8 @@ func (h *historyWriter) emit(keys *objstate.Keys, slot uint32, sign int8, invali
 	op, oldSlot := connectors.OpInsert, uint32(objstate.NoSlot)
 	if len(old.Strings) > 0 {
 		op, oldSlot = connectors.OpUpdate, 0
+	} else if h.precedesVersion || h.precedesDelete {
+		op = connectors.OpUpdate
 	}
 	if sign < 0 {
 		op, invalid = connectors.OpDelete, nil // its insert has been reported

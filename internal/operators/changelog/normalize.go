@@ -98,45 +98,55 @@ func (x *normalize) Batch(_ int, b *batch.Batch, out operator.Collector) error {
 	}
 	x.keys.Recycle()
 	ops := b.Cols[len(b.Cols)-1].(*array.String)
-	allGaps := b.Cols[x.gapsColumn].(*array.Binary)
 	x.sel = operator.Selected(b, x.sel)
 	// Resolve all keys at once, so that evicted rows are loaded in one batched lookup.
 	x.slots = x.keys.Slots(b.Hashes, b.Keys, b.Sel, x.slots)
 	x.rows.Bind(b.Cols)
+	apply := x.apply
+	if x.spec.As == plan.Versions && x.spec.Versioned {
+		apply = x.applyByTime
+	}
 	for k, row := range x.sel {
-		slot, time := x.slots[k], int64(0)
-		op, gaps := ops.Value(int(row)), changecodec.GapsAt(allGaps, int(row))
-		if b.Times != nil {
-			time = b.Times[row]
-		}
-		if x.versions != nil && !x.versions.admit(slot, op, b.Cols[len(b.Cols)-2].(*array.Binary).Value(int(row)), out) {
-			continue
-		}
-		if x.history != nil {
-			time = x.history.begin(b, int(row), op, x.storedTime(slot))
-		}
-		var err error
-		switch {
-		case op == connectors.OpDelete:
-			err = x.retract(slot, gaps.Invalid, out)
-		case op == connectors.OpInsert && x.spec.ChecksKey && *x.copies(slot) > 0:
-			err = base.WithKind(base.Invalid,
-				fmt.Errorf("source %q has several rows with the same key: remove the key "+
-					"from the source, or remove the duplicates from its table; then start the job with --resnapshot %s",
-					x.spec.Source, x.spec.Source))
-		case op == connectors.OpUpdate && len(gaps.Omitted) > 0:
-			err = x.patch(slot, b, row, time, gaps, out)
-		default:
-			err = x.upsert(x.rows, slot, row, time, gaps.Invalid, out)
-		}
-		if err != nil {
+		if err := apply(x.slots[k], b, row, ops.Value(int(row)), out); err != nil {
 			return err
-		}
-		if *x.copies(slot) == 0 {
-			x.remove(slot, row)
 		}
 	}
 	return x.flush(out)
+}
+
+// versionAt returns the encoded connectors.ChangeVersion of a row.
+func versionAt(b *batch.Batch, row int32) []byte {
+	return b.Cols[len(b.Cols)-2].(*array.Binary).Value(int(row))
+}
+
+// apply makes a change the latest of its key, unless it is redelivered.
+func (x *normalize) apply(slot uint32, b *batch.Batch, row int32, op string, out operator.Collector) (err error) {
+	if x.versions != nil && !x.versions.admit(slot, op, versionAt(b, row), out) {
+		return nil
+	}
+	var time int64
+	if x.history != nil {
+		time = x.history.begin(b, int(row), op, x.storedTime(slot))
+	} else if b.Times != nil {
+		time = b.Times[row]
+	}
+	switch gaps := changecodec.GapsAt(b.Cols[x.gapsColumn].(*array.Binary), int(row)); {
+	case op == connectors.OpDelete:
+		err = x.retract(slot, gaps.Invalid, out)
+	case op == connectors.OpInsert && x.spec.ChecksKey && *x.copies(slot) > 0:
+		err = base.WithKind(base.Invalid,
+			fmt.Errorf("source %q has several rows with the same key: remove the key "+
+				"from the source, or remove the duplicates from its table; then start the job with --resnapshot %s",
+				x.spec.Source, x.spec.Source))
+	case op == connectors.OpUpdate && len(gaps.Omitted) > 0:
+		err = x.patch(slot, b, row, time, gaps, out)
+	default:
+		err = x.upsert(x.rows, slot, row, time, gaps.Invalid, out)
+	}
+	if err == nil && *x.copies(slot) == 0 {
+		x.remove(slot, row)
+	}
+	return err
 }
 
 // remove frees the state of a key without a row, except for a version that is still needed.
@@ -157,7 +167,8 @@ func (x *normalize) flush(out operator.Collector) error {
 	return x.out.flush(out)
 }
 
-// storedTime returns the event time of a key's row, or base.NoTime if it has none.
+// storedTime returns the event time of a key's row, or base.NoTime if it has none. For
+// plan.Versions, it is the highest time that the row has had.
 func (x *normalize) storedTime(slot uint32) base.Time {
 	if *x.copies(slot) == 0 {
 		return base.NoTime

@@ -11,10 +11,9 @@ import (
 	"github.com/sabot-stream/sabot/objstate"
 )
 
-// With plan.JoinSpec.Change, the right input of an asOf is the history of a table. The changes of a
-// key arrive in the order in which they were made, but their times need not ascend. A key buffers
-// at most one change for each time, because the serial numbers that order the rows of one time do
-// not survive a restart.
+// With plan.JoinSpec.Change, the right input of an asOf is the history of a table. The times of a
+// key's changes need not ascend. A key buffers at most one change for each time, because the serial
+// numbers that order the rows of one time do not survive a restart.
 
 // addVersions stores a batch of the history, whose stored columns are cols.
 func (a *asOf) addVersions(b *batch.Batch, cols []arrow.Array, out operator.Collector) {
@@ -28,25 +27,25 @@ func (a *asOf) addVersions(b *batch.Batch, cols []arrow.Array, out operator.Coll
 			continue
 		}
 		slot, at := a.slots[k], base.Time(b.Times[row])
-		isDelete := a.isDelete(buffered.rows, rowstore.Ref{At: uint32(row)})
-		a.supersede(slot, at, isDelete)
+		op := buffered.rows.Value(rowstore.Ref{At: uint32(row)}, a.change).S
+		a.supersede(slot, at, op == connectors.OpInsert)
 		if at+1 > objstate.ExpiredAt(a.watermark, 0) && (a.closed == base.NoTime || !a.behindEnd(1, slot, at)) {
 			buffered.rows.PutRow(buffered.table.Cols, row, buffered.table.AppendAt(slot, at+1))
 			continue
 		}
 		a.applyLate(slot, row, at)
-		if !isDelete { // an update has both, and counts once
+		if op != connectors.OpDelete { // an update has both, and counts once
 			out.CountLate(1)
 		}
 	}
 }
 
 // supersede removes the buffered changes that a new one overrules: any with the same time and,
-// unless it is a delete itself, the later deletes. The time of a delete may be an estimate, which
-// must not hide a row that exists.
-func (a *asOf) supersede(slot uint32, at base.Time, isDelete bool) {
+// if it is an insert, the later deletes. The time of a delete may be an estimate, which must not
+// hide a row that exists. A version that is known to be older than those deletes is an update.
+func (a *asOf) supersede(slot uint32, at base.Time, isInsert bool) {
 	buffered := &a.inputs[1]
-	for c := buffered.table.From(slot, at+1); c.Valid() && (c.Time() == at+1 || !isDelete); c.Next() {
+	for c := buffered.table.From(slot, at+1); c.Valid() && (c.Time() == at+1 || isInsert); c.Next() {
 		if c.Time() == at+1 || a.isDelete(buffered.rows, rowstore.Ref{Cols: buffered.table.Cols, At: c.Row()}) {
 			buffered.table.Delete(c.Row())
 		}
