@@ -81,6 +81,10 @@ type MirroredTable struct {
 	// Queried means that the source serves a query instead of a destination. Its reader considers only the
 	// key and the columns of CapturedTable.Schema. If the table is gone, or one of these is dropped, renamed or
 	// retyped, it fails like an ordinary source. After any other change, it continues or copies again.
+	//
+	// When a reader decides to copy a table again for its destination, it must do so for the
+	// table's queries too. The copy may bring writes that have bypassed the log, and a verification
+	// could no longer find these.
 	Queried bool
 	// OnDemand means that the mirror has no destination, and implies Queried. If the table is gone or has a
 	// ListedTable.Problem, the reader returns ErrReplan, so that only the queries over this table fail.

@@ -271,6 +271,19 @@ func (f *feed) copyAgain(t *table, why string) {
 	t.rowBytes, t.chunks = 0, 0
 	f.moved, f.caughtUp = true, false
 	f.signal()
+	if t.role == mirrored && was.Phase == complete {
+		f.copyForQueries(t.name)
+	}
+}
+
+// copyForQueries schedules new copies for the queries of a mirrored table; see
+// connectors.MirroredTable.Queried.
+func (f *feed) copyForQueries(name connectors.TableName) {
+	for _, t := range f.tables {
+		if t.role == queried && t.name == name && t.follows() {
+			f.copyAgain(t, "its destination is copied again")
+		}
+	}
 }
 
 // transaction names the current transaction in a message.

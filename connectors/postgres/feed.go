@@ -213,7 +213,7 @@ func (f *feed) rewind() error {
 		case !t.at.follows() || t.at.LSN == f.lsn:
 			// It continues with the others.
 		case t.source.mirror != nil: // it was set aside while they advanced
-			t.at = recopy()
+			f.copyAgain(t)
 		default:
 			return t.incomplete("it was read through another replication slot before")
 		}

@@ -382,7 +382,23 @@ func (f *feed) scheduleCopy(t *capture, why string) error {
 		return t.incomplete("%s", why)
 	}
 	f.log.Warn("taking a new snapshot", "table", t.source.Table, "reason", why)
+	f.copyAgain(t)
+	return nil
+}
+
+// copyAgain positions a table at a new snapshot. If the snapshot replaces the rows of a
+// destination, the queries of the table get one too; see connectors.MirroredTable.Queried.
+func (f *feed) copyAgain(t *capture) {
+	replacesDestination := t.source.takesUpserts() && t.at.hasAllRows()
 	t.discard()
 	t.at = recopy()
-	return nil
+	if !replacesDestination {
+		return
+	}
+	for _, query := range f.tables {
+		m := query.source.mirror
+		if m != nil && m.Queried && m.Name == t.source.mirror.Name && query.at.follows() {
+			f.copyAgain(query)
+		}
+	}
 }

@@ -102,7 +102,7 @@ func (r *reporter) mirroredTable(n *plan.Node, recopied map[string]bool) (o Outc
 	split := kept.Splits[0]
 	switch {
 	case s.Mirror.Copies != n.Mirror.Copies || slices.ContainsFunc(r.manifest.Outputs, isOutdated):
-		split.Position = string(n.Impl.(connectors.CaptureSource).Resnapshot(connectors.Position(split.Position)))
+		takeSnapshot(n, split)
 		split.Done = 0
 		was := r.plan.of(sink).stored
 		if split.Copy != pb.TableCopy_FIRST_COPY || (was != nil && was.Sink.Identity != sink.Sink.Identity) {
@@ -118,4 +118,23 @@ func (r *reporter) mirroredTable(n *plan.Node, recopied map[string]bool) (o Outc
 		return Changed, "its columns have changed"
 	}
 	return Kept, ""
+}
+
+// takeSnapshot positions the split of a captured table at a new snapshot.
+func takeSnapshot(n *plan.Node, split *pb.Split) {
+	split.Position = string(n.Impl.(connectors.CaptureSource).Resnapshot(connectors.Position(split.Position)))
+}
+
+// joinsCopy reports whether a source serves queries of a table whose destination begins a copy. It
+// needs a new snapshot then, for the reason given at connectors.MirroredTable.Queried.
+func (r *reporter) joinsCopy(n *plan.Node, recopied map[string]bool) bool {
+	if n.Mirror == nil {
+		return false
+	}
+	for _, t := range r.plan.MirrorOf(n.Mirror.Name).Tables {
+		if n.QueriesTable(n.Mirror.Name, t) {
+			return recopied[t.Sink]
+		}
+	}
+	return false
 }

@@ -31,7 +31,7 @@ func (r *reporter) sources() (recopied map[string]bool) {
 		}
 		switch x := r.plan.of(n); {
 		case x.stored != nil:
-			r.continuedSource(n, x.stored)
+			r.continuedSource(n, x.stored, recopied)
 		case x.isWhole:
 			r.newSource(n)
 		default:
@@ -73,7 +73,7 @@ func (r *reporter) keepPositions(n *plan.Node, was *pb.Source) *pb.Source {
 	return kept
 }
 
-func (r *reporter) continuedSource(n, s *plan.Node) {
+func (r *reporter) continuedSource(n, s *plan.Node, recopied map[string]bool) {
 	kept := r.keepPositions(n, r.positions[s.Name])
 	added := r.plan.extended[n.Name]
 	switch {
@@ -83,6 +83,9 @@ func (r *reporter) continuedSource(n, s *plan.Node) {
 	case r.isRetimed(n, s):
 		r.note(n, "", Refused, "its event time is computed differently, but the committed state used the old expression: "+
 			"use --fresh to start again from the beginning")
+	case r.joinsCopy(n, recopied) && kept.Splits[0].Position != "":
+		takeSnapshot(n, kept.Splits[0])
+		r.note(n, "", Changed, "its table is read again, so that the results agree with the mirror's new copy")
 	case added != nil:
 		sendAgain(n, kept.Splits[0])
 		r.note(n, "", Changed, "its table is read again, to store the columns (%s) too", strings.Join(added, ", "))

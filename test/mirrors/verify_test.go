@@ -99,6 +99,34 @@ func TestVerifyFindsAndRepairs(t *testing.T) {
 	})
 }
 
+// After a new copy, a verification no longer finds the writes that the log lacks. So the copy must
+// correct the queries too, even if they do not read the column that has caused it.
+func TestANewCopyCorrectsQueries(t *testing.T) {
+	onEachServer(t, func(t *testing.T, r *verifyRig) {
+		r.fill("a", ", primary key (id)", 3)
+		r.more = func() string {
+			return fmt.Sprintf(`create table total (primary key (total)) with (connector = 'postgres', url = '%s',
+				table = 'total', create = true); insert into total select sum(n) total from shop.a`, r.to.URL)
+		}
+		r.run()
+		for i, cause := range []func(){
+			func() { r.exec("alter table a add x int default 7") }, // the reader decides on this copy
+			func() { r.exec("alter table a rename column note to remark") },
+			func() { r.to.Exec("drop table app.a") }, // and the start on this one
+		} {
+			r.hide("a", "update a set n = n + 100 where id = 1")
+			cause()
+			r.run()
+			want := []string{fmt.Sprint(106 + 100*i)}
+			for _, query := range []string{"select sum(n) from app.a", "table total"} {
+				if got := r.to.Rows(query); !slices.Equal(got, want) {
+					t.Errorf("after copy %d, %s returns %s, want %s", i+1, query, got, want)
+				}
+			}
+		}
+	})
+}
+
 func TestVerifyStoppedJob(t *testing.T) {
 	tier.Integration(t)
 	t.Parallel()
