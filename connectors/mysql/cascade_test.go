@@ -88,6 +88,18 @@ var histories = []history{
 	{name: "chars without padding", only: "mysql",
 		schema:     fmt.Sprintf(mixedTypes, "char(3)", "char(5)", "utf8mb4_0900_ai_ci", "('a')", "('a')"),
 		statements: "update p set id = 'b'; update p set id = 'c'"},
+	{name: "redundant char to varchar",
+		schema: fmt.Sprintf(mixedTypes, "char(3)", "varchar(20)", "utf8mb4_bin row_format = redundant", "('a')",
+			"('a')"),
+		statements: "update p set id = 'é'"},
+	{name: "redundant wide char to varchar",
+		schema: fmt.Sprintf(mixedTypes, "char(3)", "varchar(20)", "utf16_bin row_format = redundant", "('a')",
+			"('a')"),
+		statements: "update p set id = 'é'"},
+	{name: "varchar to redundant char without padding", only: "mysql",
+		schema: fmt.Sprintf(mixedTypes, "varchar(9)", "char(1)", "utf8mb4_0900_ai_ci row_format = redundant",
+			"('a'), ('b   ')", "('a'), ('b')"),
+		statements: "delete from p"},
 	{name: "sets",
 		schema:     fmt.Sprintf(mixedTypes, "set('a', 'b', 'c')", "set('x', 'y', 'z')", "utf8mb4_bin", "(1)", "(1)"),
 		statements: "update p set id = 'a,c'"},
@@ -190,6 +202,19 @@ func TestParentVersionedForAWhile(t *testing.T) {
 	f.expect()
 	db.Exec("alter table p add system versioning", "delete from p where id = 1", "alter table p drop system versioning")
 	f.expect()
+}
+
+// The catalog no longer shows the row format under which a cascade has padded its value.
+func TestParentRedundantForAWhile(t *testing.T) {
+	onBoth(t, func(t *testing.T, db *session) {
+		schema := fmt.Sprintf(mixedTypes, "char(3)", "varchar(20)", "utf8mb4_bin", "('a')", "('a')")
+		db.Exec(strings.Split(schema, "; ")...)
+		f := followMirror(t, db)
+		f.expect()
+		f.stop()
+		db.Exec("alter table p row_format = redundant", "update p set id = 'b'", "alter table p row_format = dynamic")
+		f.expect()
+	})
 }
 
 // The catalog shows two partitions with the same bound.

@@ -91,7 +91,8 @@ func (to target) alteredAncestor(c statement.Change) string {
 	isRead := func(c statement.ColumnChange) bool { return r.writer(c.Name) >= 0 }
 	if r != nil { // otherwise it has been created
 		losesRows := to.ledger.Tracks(r.index) && (c.Truncates || c.Effect != statement.KeepsRows)
-		changesKeys := c.Cascades || slices.ContainsFunc(c.Constraints, to.ancestry.hasKey)
+		changesKeys := c.Cascades || slices.ContainsFunc(c.Constraints, to.ancestry.hasKey) ||
+			(c.Reformats && to.dependsOnPadding)
 		hidesChanges := c.Versions || c.Effect == statement.Replaces
 		if !losesRows && !changesKeys && !hidesChanges && !slices.ContainsFunc(c.Columns, isRead) {
 			return ""
@@ -138,6 +139,8 @@ func (f *feed) applyChange(ctx context.Context, t *table, c statement.Change, mo
 		return altered("it got a foreign key that cascades")
 	case slices.ContainsFunc(c.Constraints, t.ancestry.hasKey):
 		return altered("it lost a foreign key that cascades")
+	case c.Reformats && t.dependsOnPadding:
+		return altered("it got a row format, which determines the padding of a foreign key")
 	case c.Partitions != nil:
 		return f.step(t, func() error {
 			why, err := f.alterPartitions(ctx, t, c)

@@ -22,9 +22,10 @@ type tracking struct {
 	ledger    *ledger.Ledger
 	shape     string // as in progress
 
-	copyOrder   []int // indexes of relations
-	hasCycle    bool
-	isChunkable bool // all of these relations are
+	copyOrder        []int // indexes of relations
+	hasCycle         bool
+	dependsOnPadding bool // a foreign key joins a char and a varchar, so row formats matter
+	isChunkable      bool // all of these relations are
 	// underivable is the reason that the ledger cannot derive the effects of any cascade, and staleColumn the
 	// same for one that updates rows. They are nearly always empty.
 	underivable, staleColumn string
@@ -130,17 +131,24 @@ func describeRows(r *relation, stored []int, isMultiset bool) *ledger.Table {
 	return described
 }
 
-// trackForeignKey adds a foreign key to the ledger, and returns the collations by which it matches rows.
-func (t *table) trackForeignKey(fk ancestorKey) (collations []string) {
+// trackForeignKey adds a foreign key to the ledger, and returns the collations and paddings by
+// which it matches rows.
+func (t *table) trackForeignKey(fk ancestorKey) (rules []string) {
 	child, parent := t.relations[fk.child], t.relations[fk.parent]
 	key := &ledger.ForeignKey{Child: fk.child, Parent: fk.parent, OnDelete: fk.OnDelete, OnUpdate: fk.OnUpdate}
 	key.Columns, key.References = child.read(fk.Columns...), parent.read(fk.References...)
 	parent.oldAt = append(parent.oldAt, key.References...)
 	var writers []*column.Writer
 	for i, c := range key.Columns {
-		w := child.writers[c]
-		writers, collations = append(writers, w), append(collations, w.Collation)
-		ofChild, ofParent := w.Weights(parent.writers[key.References[i]])
+		w, referenced := child.writers[c], parent.writers[key.References[i]]
+		writers, rules = append(writers, w), append(rules, w.Collation)
+		if w.DependsOnPadding(referenced) {
+			t.dependsOnPadding = true
+			if size := max(w.FixedBytes, referenced.FixedBytes); size > 0 {
+				rules = append(rules, fmt.Sprint(size))
+			}
+		}
+		ofChild, ofParent := w.Weights(referenced)
 		key.ChildWeights, key.ParentWeights = append(key.ChildWeights, ofChild), append(key.ParentWeights, ofParent)
 		if _, isExact := w.AppendWeight(nil, column.Cell{}); !isExact {
 			t.underivable = fmt.Sprintf("foreign key %s may have changed its rows, and matches them by the collation %s, "+
@@ -151,7 +159,7 @@ func (t *table) trackForeignKey(fk ancestorKey) (collations []string) {
 		return writers[i].Inherit(parent.writers[key.References[i]], v)
 	}
 	t.ledger.ForeignKeys = append(t.ledger.ForeignKeys, key)
-	return collations
+	return rules
 }
 
 // partitioning returns nil unless the ledger can delete the rows of the table's partitions.

@@ -97,6 +97,9 @@ type Column struct {
 	DefaultCharset     string // of its table
 	NotNull            bool
 	Expression         string // of a generated column
+	// FixedBytes is the size to which ROW_FORMAT=REDUNDANT pads a char(n): n times the widest
+	// character. It is 0 for other types and formats.
+	FixedBytes int
 }
 
 func (c *Column) kind() kind { return entries[c.Type.Name].kind }

@@ -56,6 +56,9 @@ func (w *Writer) Weights(parent *Writer) (ofChild, ofParent func(dst []byte, v C
 	return weigh(w.padded), weigh(parent.padded)
 }
 
+// DependsOnPadding reports whether Inherit or Weights depend on the row format of either table.
+func (w *Writer) DependsOnPadding(parent *Writer) bool { return w.isChar() != parent.isChar() }
+
 func (w *Writer) isChar() bool { return w.Type.Name == "char" }
 
 // space returns a space in the column's character set. No character is shorter.
@@ -68,7 +71,8 @@ func (w *Writer) space() string {
 func (w *Writer) padded(v Cell) Cell {
 	if w.isChar() {
 		space := w.space()
-		v.Text += strings.Repeat(space, max(0, w.Type.Number(0)-len(v.Text)/len(space)))
+		size := max(w.FixedBytes, w.Type.Number(0)*len(space))
+		v.Text += strings.Repeat(space, max(0, size-len(v.Text))/len(space))
 	}
 	return v
 }

@@ -20,7 +20,8 @@ const maxNames = 50
 
 // Table is a table or a view as the catalog describes it.
 type Table struct {
-	charset string // the default of its columns
+	charset     string // the default of its columns
+	isRedundant bool   // it has ROW_FORMAT=REDUNDANT
 
 	Name    connectors.TableName
 	IsView  bool
@@ -135,8 +136,8 @@ func condition(schemaColumn string, names []connectors.TableName) string {
 
 func (c *Conn) readCatalog(s *Settings, where string, matches func(connectors.TableName) bool) (Catalog, error) {
 	catalog := Catalog{s, map[connectors.TableName]*Table{}}
-	rows, err := c.rows(`select table_schema, table_name, table_type, engine, table_rows, data_length, create_options
-		from information_schema.tables where ` + where)
+	rows, err := c.rows(`select table_schema, table_name, table_type, engine, table_rows, data_length, create_options,
+		row_format from information_schema.tables where ` + where)
 	var names []connectors.TableName
 	for _, row := range rows {
 		if name := (connectors.TableName{Schema: row[0], Table: row[1]}); matches(name) {
@@ -161,8 +162,8 @@ func (c *Conn) readCatalog(s *Settings, where string, matches func(connectors.Ta
 	each(`select table_schema, table_name, table_collation from information_schema.tables where `+where,
 		func(t *Table, row []string) { t.charset = cmp.Or(statement.CharsetOf(row[0]), "binary") })
 	each(`select table_schema, table_name, column_name, column_type, character_set_name, collation_name,
-		is_nullable, privileges, generation_expression, column_key from information_schema.columns
-		where `+where+` order by ordinal_position`,
+		is_nullable, privileges, generation_expression, column_key, character_octet_length
+		from information_schema.columns where `+where+` order by ordinal_position`,
 		func(t *Table, row []string) { t.addColumn(s, row) })
 	indexes := map[*Table][][]string{}
 	each(`select table_schema, table_name, index_name, column_name, collation, sub_part, index_type
@@ -219,6 +220,7 @@ func newTable(s *Settings, name connectors.TableName, row []string) *Table {
 	kind, engine := row[0], row[1]
 	t := &Table{Name: name, IsView: kind == "VIEW", Descending: map[string]bool{}, Prefixes: map[string]int{}}
 	t.IsPartitioned = strings.Contains(row[4], "partitioned")
+	t.isRedundant = strings.EqualFold(row[5], "redundant")
 	t.Rows, _ = strconv.ParseInt(row[2], 10, 64) // a view has nulls
 	t.Bytes, _ = strconv.ParseInt(row[3], 10, 64)
 	switch {
@@ -244,6 +246,9 @@ func (t *Table) addColumn(s *Settings, row []string) {
 		Expression: row[6], DefaultCharset: t.charset}
 	if row[2] != "binary" {
 		c.Charset, c.Collation = row[2], row[3]
+	}
+	if t.isRedundant && c.Type.Name == "char" {
+		c.FixedBytes, _ = strconv.Atoi(row[8]) // a char always has a length
 	}
 	t.Columns = append(t.Columns, c)
 	if row[7] == "PRI" {

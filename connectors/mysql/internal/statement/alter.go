@@ -166,6 +166,7 @@ func (p *parser) dropFromTable(c *Change) Effect {
 func (p *parser) tableOptions(c *Change) Effect {
 	for len(p.tokens) > 0 {
 		p.accept("default")
+		c.Reformats = c.Reformats || p.peek().is("row_format")
 		isEngine := p.accept("engine")
 		isCharset := !isEngine && (p.accept("character", "set") || p.acceptAny("charset", "collate"))
 		if !isEngine && !isCharset && !p.acceptAny(harmlessOptions...) {

@@ -69,6 +69,7 @@ type Change struct {
 	Effect    Effect
 	Truncates bool
 	Cascades  bool // it adds a foreign key that changes rows
+	Reformats bool // it sets ROW_FORMAT
 	Columns   []ColumnChange
 	// Versions means that it starts or ends MariaDB's system versioning, under which a delete is logged as an update.
 	Versions bool
