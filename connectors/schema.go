@@ -12,6 +12,7 @@ const (
 	encodingMetadata  = "sabot.encodings"
 	identityMetadata  = "sabot.identity"
 	collationMetadata = "sabot.collation"
+	jsonMetadata      = "sabot.json_collation"
 	modifierMetadata  = "sabot.type_modifiers"
 )
 
@@ -28,10 +29,11 @@ func annotation[T any](s *arrow.Schema, key string) (value T, ok bool) {
 	return value, ok
 }
 
-// KeepAnnotations returns s with the change key, encodings, identity, collation and type modifiers
+// KeepAnnotations returns s with the change key, encodings, identity, collations and type modifiers
 // copied from another schema.
 func KeepAnnotations(s, from *arrow.Schema) *arrow.Schema {
-	for _, key := range []string{keyMetadata, encodingMetadata, identityMetadata, collationMetadata, modifierMetadata} {
+	keys := []string{keyMetadata, encodingMetadata, identityMetadata, collationMetadata, jsonMetadata, modifierMetadata}
+	for _, key := range keys {
 		if value, ok := annotation[json.RawMessage](from, key); ok {
 			s = annotate(s, key, value)
 		}
@@ -57,6 +59,17 @@ func WithDefaultCollation(s *arrow.Schema, name string) *arrow.Schema {
 // DefaultCollation returns the name that was passed to WithDefaultCollation, or "".
 func DefaultCollation(s *arrow.Schema) string {
 	name, _ := annotation[string](s, collationMetadata)
+	return name
+}
+
+// WithJSONCollation returns s with the collation of the text that ->> extracts from its columns.
+func WithJSONCollation(s *arrow.Schema, name string) *arrow.Schema {
+	return annotate(s, jsonMetadata, name)
+}
+
+// JSONCollation returns the name that was passed to WithJSONCollation, or "".
+func JSONCollation(s *arrow.Schema) string {
+	name, _ := annotation[string](s, jsonMetadata)
 	return name
 }
 

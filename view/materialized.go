@@ -42,6 +42,8 @@ type Materialized struct {
 	// TypeModifiers has the modifiers of the columns that come unchanged from a captured table, by
 	// name, as of the job's last start. See connectors.WithTypeModifiers.
 	TypeModifiers map[string]int32
+	// JSONCollations is like TypeModifiers, for connectors.WithJSONCollation.
+	JSONCollations map[string]string
 	// Omitted describes the input that is missing from the view, or from the views that its job
 	// follows.
 	Omitted Omitted
@@ -86,7 +88,7 @@ func (v *View) Materialized() ([]*Materialized, error) {
 
 func (v *View) materializedOf(s *version) (all []*Materialized, err error) {
 	sizes := checkpoint.TableSizes(s.manifest)
-	modifiers := sourceModifiers{}
+	notes := sourceNotes{}
 	ids := map[string]uint64{}
 	for _, r := range s.manifest.Results {
 		if r.Failure == nil {
@@ -114,7 +116,7 @@ func (v *View) materializedOf(s *version) (all []*Materialized, err error) {
 			size = checkpoint.TableSizes(&pb.Manifest{Stages: []*pb.Stage{earlier.Stage}})[t.holder]
 		}
 		m.Rows, m.Bytes = size.Rows, size.Bytes
-		m.TypeModifiers = modifiers.of(s.manifest, t)
+		notes.annotate(m, t.origins)
 		m.use(t)
 		all = append(all, m)
 	}

@@ -81,6 +81,21 @@ func (v *View) mirroredOf(s *version) (all []*MirroredTable, _ error) {
 	return all, s.err
 }
 
+// JSONCollations is like Materialized.JSONCollations. It is empty if no statement reads the table.
+func (m *MirroredTable) JSONCollations() map[string]string {
+	all := map[string]string{}
+	for _, n := range m.plan.Nodes {
+		if !n.QueriesTable(m.named.Mirror, m.named.MirrorTable) {
+			continue
+		}
+		name := sourceNotes{}.of(m.snap.manifest, n.Name).jsonCollation
+		for _, f := range m.Schema.Fields() {
+			all[f.Name] = name
+		}
+	}
+	return all
+}
+
 // storedCopy is the state in which the job keeps the current rows of a table for its views.
 type storedCopy struct {
 	table *table

@@ -199,23 +199,36 @@ func originsOf(job *plan.Plan, view string) map[string]plan.ColumnOrigin {
 	return nil
 }
 
-// sourceModifiers caches the type modifiers of a manifest's sources, by source and column.
-type sourceModifiers map[string]map[string]int32
+// sourceNotes caches the annotations of a manifest's sources, by source.
+type sourceNotes map[string]annotations
 
-// of returns the modifiers of a view's columns.
-func (s sourceModifiers) of(manifest *pb.Manifest, view *table) map[string]int32 {
-	modifiers := map[string]int32{}
-	for column, origin := range view.origins {
-		if _, cached := s[origin.Source]; !cached {
-			schema, err := schemacodec.Decode(checkpoint.SourceOf(manifest, origin.Source).GetSchema())
-			if err != nil { // the optimizer may have removed the source
-				continue
-			}
-			s[origin.Source] = connectors.TypeModifiers(schema)
+// annotations holds the metadata of a source's schema that queries need.
+type annotations struct {
+	modifiers     map[string]int32
+	jsonCollation string
+}
+
+func (s sourceNotes) of(manifest *pb.Manifest, source string) annotations {
+	if _, cached := s[source]; !cached {
+		schema, err := schemacodec.Decode(checkpoint.SourceOf(manifest, source).GetSchema())
+		if err != nil { // the optimizer may have removed the source
+			return annotations{}
 		}
-		if modifier, ok := s[origin.Source][origin.Column]; ok {
-			modifiers[column] = modifier
+		s[source] = annotations{connectors.TypeModifiers(schema), connectors.JSONCollation(schema)}
+	}
+	return s[source]
+}
+
+// annotate sets the TypeModifiers and JSONCollations of a view.
+func (s sourceNotes) annotate(m *Materialized, origins map[string]plan.ColumnOrigin) {
+	m.TypeModifiers, m.JSONCollations = map[string]int32{}, map[string]string{}
+	for column, origin := range origins {
+		notes := s.of(m.snap.manifest, origin.Source)
+		if modifier, ok := notes.modifiers[origin.Column]; ok {
+			m.TypeModifiers[column] = modifier
+		}
+		if notes.jsonCollation != "" {
+			m.JSONCollations[column] = notes.jsonCollation
 		}
 	}
-	return modifiers
 }

@@ -23,10 +23,19 @@ func IsMySQL(name string) bool {
 	return ok && (slices.Contains(unicodeCharsets, charset) || slices.Contains(legacyCharsets, charset))
 }
 
+// CoercibleBinary names the collation of text that MySQL extracts from JSON. It compares as
+// utf8mb4_bin does, but yields to the collation of any other operand, as a literal would.
+const CoercibleBinary = "utf8mb4_coercible_bin"
+
 // Combine returns the collation in which MySQL compares two columns whose collations differ. It
 // reports false if MySQL refuses the mix, or if one of the collations is not MySQL's.
 func Combine(a, b string) (string, bool) {
-	if !IsMySQL(a) || !IsMySQL(b) {
+	switch {
+	case a == CoercibleBinary:
+		return b, true
+	case b == CoercibleBinary:
+		return a, true
+	case !IsMySQL(a) || !IsMySQL(b):
 		return "", false
 	}
 	for range 2 {
@@ -95,6 +104,7 @@ var mysqlCollations = sync.OnceValue(func() map[string]*Collation {
 	for _, charset := range unicodeCharsets {
 		all[charset+"_nopad_bin"].mysql = nil // the order of code points, which is that of their bytes
 	}
+	all[CoercibleBinary] = &Collation{name: CoercibleBinary, mysql: all["utf8mb4_bin"].mysql}
 	all["utf8mb4_0900_bin"] = &Collation{name: "utf8mb4_0900_bin"}
 	return all
 })

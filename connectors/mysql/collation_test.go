@@ -243,3 +243,49 @@ func checkViews(t *testing.T, db *session, name string, random *rand.Rand) {
 		}
 	}
 }
+
+// Text from JSON ignores trailing spaces, and yields to the collation of a column.
+func TestTextFromJSON(t *testing.T) {
+	onBoth(t, func(t *testing.T, db *session) {
+		db.Exec("create table t (id int primary key, j json, s varchar(9) collate utf8mb4_general_ci)",
+			`insert into t values (1, '{"a": "x"}', 'X'), (2, '{"a": "x "}', 'y'), (3, '{"a": "X"}', 'x')`,
+			"create view copied as select * from t")
+		queries := []string{
+			"select id from t where $ = 'x'",
+			"select id from t where $ = s",
+			"select id from t where concat($, ' ') in ('x', 'y')",
+			"select min(id) from t group by $",
+			"select count(distinct $) from (select j from t union all select j from t) u",
+			"select id from (select id, lag(j) over (order by id) j from t) u where $ = 'x'",
+			"select id from copied where $ = 'x  '",
+		}
+		script := fmt.Sprintf(`create mirror db from (connector = 'mysql', url = '%s');
+			create materialized view copied as select * from t;
+			create materialized view unrelated as select count(*) from t, (values ('{"a": "x "}'::jsonb)) o(doc)
+				where doc->>'a' = 'x';`, db.URL)
+		wants := map[string][]string{"table j.unrelated": {"0"}}
+		for i, query := range queries {
+			want := db.Rows(strings.ReplaceAll(query, "$", "json_unquote(json_extract(j, '$.a'))"))
+			query = strings.ReplaceAll(query, "$", "j::jsonb->>'a'")
+			script += fmt.Sprintf("create materialized view v%d as %s;\n", i, query)
+			wants[fmt.Sprint("table j.v", i)] = want
+			wants[strings.NewReplacer("from t", "from j.t", "copied", "j.copied").Replace(query)] = want
+		}
+		store := mem.New()
+		options := run.Options{Store: store, UntilIdle: true}
+		_, err := run.Run(t.Context(), sqljob.Parse("j.sql", script, nil, allconnectors.Connectors()...), options)
+		must(t, err)
+		reader := sql.Open(sql.Options{Bucket: store})
+		defer reader.Close()
+		for query, want := range wants {
+			var out strings.Builder
+			must(t, reader.Session().Run(t.Context(), "test.sql", query, sql.CSV(&out)))
+			got := strings.Fields(out.String())[1:]
+			slices.Sort(got)
+			slices.Sort(want)
+			if !slices.Equal(got, want) {
+				t.Errorf("%s returns %s, want %s", query, got, want)
+			}
+		}
+	})
+}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/sabot-stream/sabot/arrow/collation"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/mysql/internal/server"
@@ -124,13 +125,17 @@ func (c *config) schema(t *server.Table) (_ *arrow.Schema, unreadable map[string
 			unreadable[column.Name] = column.Unreadable()
 		}
 	}
-	if c.insertsOnly {
-		return arrow.NewSchema(fields, nil), unreadable, nil
-	}
 	if c.numbersRows(t) {
 		fields = append(fields, arrow.Field{Name: connectors.RowID, Type: types.Int64, Nullable: true})
 	}
-	return connectors.ChangeSchema(fields, c.declaredKey(t)), unreadable, nil
+	schema := arrow.NewSchema(fields, nil)
+	if !c.insertsOnly {
+		schema = connectors.ChangeSchema(fields, c.declaredKey(t))
+	}
+	if !c.textAsBytes {
+		schema = connectors.WithJSONCollation(schema, collation.CoercibleBinary)
+	}
+	return schema, unreadable, nil
 }
 
 // declaredTypes returns the types that the user has chosen, by the names in the table. It omits a

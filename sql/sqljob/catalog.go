@@ -276,6 +276,7 @@ func (c *compiler) viewTable(r *relation) (*algebra.Table, error) {
 		storedAs[names[k]] = o.Name
 	}
 	t.StoredNames = storedAs
+	t.JSONCollations = v.binder.JSONCollations(v.bound)
 	t.EventTime, t.TimeColumns = timeColumns(c.TypeOf(v.computed).EventTime, names, storedAs)
 	v.table, c.viewTables[t] = t, v
 	return t, nil

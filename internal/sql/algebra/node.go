@@ -102,6 +102,9 @@ type Table struct {
 	TypeModifiers map[string]int32
 	// Collation is the default of the database that has the table. It is empty if that is Sabot's.
 	Collation string
+	// JSONCollations has the collation of the text that ->> extracts from a column, if that is not
+	// the default. It may be nil.
+	JSONCollations map[string]string
 	// Rows estimates the number of rows. It is 0 if that is unknown; see also Options.Rows.
 	Rows float64
 	// Shareable is set if ID also identifies the rows of the table in other statements; see Arrangement.

@@ -21,6 +21,7 @@ func (b *Binder) register(calls *[]call, c call) plan.Expr {
 		return plan.Col((*calls)[i].agg.Name)
 	}
 	c.agg.Name = b.New(string(c.agg.Func), b.resultType(c))
+	b.jsonCollations[c.agg.Name] = b.jsonCollation(c.args...)
 	*calls = append(*calls, c)
 	return plan.Col(c.agg.Name)
 }

@@ -156,7 +156,8 @@ type Binder struct {
 	unreadLists map[*parser.Select]bool // the queries of EXISTS
 	usingValues map[string]plan.Expr    // of the columns that USING computes
 
-	collations []string // the distinct defaults of the statement's tables; see withDefaultCollation
+	collations     []string          // the distinct defaults of the statement's tables; see withDefaultCollation
+	jsonCollations map[string]string // by column, as in algebra.Table
 
 	// bindExpr is block.lower. The grammar is recursive: an expression may contain any construct, and each
 	// construct contains expressions. The constructs recurse through this field, so that they do not depend
@@ -213,6 +214,7 @@ func (b *Binder) define(hint string, e plan.Expr) plan.Expr {
 		b.windowBounds[column.Name] = b.windowBounds[e.Column]
 	}
 	b.lowerBounds[column.Name] = b.boundOf(e)
+	b.jsonCollations[column.Name] = b.jsonCollation(e)
 	return column
 }
 

@@ -186,3 +186,44 @@ func (b *Binder) isDefaultCollation(e plan.Expr) bool {
 	}
 	return e.Type == types.ArrowName(b.withCollation(b.MustTypeOf(e.Args[0])))
 }
+
+// jsonCollation returns the collation of the text that ->> extracts from some values, or "" if that
+// is the default. The type of JSON has no collation, so the binder traces it from the columns of
+// tables.
+func (b *Binder) jsonCollation(values ...plan.Expr) string {
+	for _, e := range values {
+		if e.Func == "->" || e.Func == "#>" { // the key may come from another table
+			e = e.Args[0]
+		}
+		for _, column := range e.Columns() {
+			if name := b.jsonCollations[column]; name != "" {
+				return name
+			}
+		}
+	}
+	return ""
+}
+
+// JSONCollations returns algebra.Table.JSONCollations for a table with the rows of r.
+func (b *Binder) JSONCollations(r Relation) map[string]string {
+	all := map[string]string{}
+	for _, o := range r.Outputs {
+		all[o.Name] = b.jsonCollations[o.Column]
+	}
+	return all
+}
+
+// textExtractors lists ->> and its other spellings.
+var textExtractors = []string{"->>", "#>>", "json_text", "json_extract_path_text", "jsonb_extract_path_text"}
+
+// withJSONCollation gives e the collation of its document, if e extracts text from JSON.
+func (b *Binder) withJSONCollation(e plan.Expr) plan.Expr {
+	if !slices.Contains(textExtractors, e.Func) || len(e.Args) == 0 {
+		return e
+	}
+	name := b.jsonCollation(e.Args[0])
+	if name == "" || !lacksCollation(b.typeOrNull(e)) {
+		return e
+	}
+	return plan.Cast(e, types.WithCollation(types.String, name))
+}

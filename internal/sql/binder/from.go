@@ -143,6 +143,7 @@ func (b *Binder) scan(t *algebra.Table, name string, alias parser.Alias) source 
 	for _, e := range n.Exprs {
 		b.eventTimes[e.Name] = t.EventTime != "" && e.Column == t.EventTime
 		b.lowerBounds[e.Name] = fromOne
+		b.jsonCollations[e.Name] = t.JSONCollations[e.Column]
 		names.columns = append(names.columns, Output{Name: e.Column, Column: e.Name})
 		if slices.Contains(t.Key, e.Column) {
 			names.key = append(names.key, e.Name)

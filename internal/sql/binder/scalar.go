@@ -40,7 +40,8 @@ func (b *Binder) finish(tree parser.Expr, e plan.Expr) plan.Expr {
 	case isSum && types.IsInteger(b.typeOrNull(a[1])) && b.typeOrNull(a[0]).ID() == arrow.TIMESTAMP:
 		b.fail(tree, sqlstate.UndefinedFunction, "a timestamp takes an interval, not an integer: write n * interval '1 day'")
 	}
-	return b.withDefaultCollation(b.inZone(tree, b.inDefaultOrder(tree, e)))
+	e = b.inZone(tree, b.inDefaultOrder(tree, e))
+	return b.withDefaultCollation(b.withJSONCollation(e))
 }
 
 // withObjectNames resolves the string literals that e combines with a value of a type such as

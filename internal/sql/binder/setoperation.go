@@ -94,7 +94,9 @@ func (b *Binder) newCommon(at node, construct, name string, values []plan.Expr, 
 	if hasLiterals {
 		t = kernel.LiteralType(t)
 	}
-	return b.New(name, b.collatedType(t))
+	column := b.New(name, b.collatedType(t))
+	b.jsonCollations[column] = b.jsonCollation(values...)
+	return column
 }
 
 // values binds VALUES. want has the types of the first columns if they are inserted into a table.

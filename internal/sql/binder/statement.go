@@ -20,6 +20,7 @@ func New(env Env, source string) *Binder {
 	b.unreadLists, b.usingValues = map[*parser.Select]bool{}, map[string]plan.Expr{}
 	b.windowBounds = map[string]windowBound{}
 	b.bindUserTable = (*Binder).userTable
+	b.jsonCollations = map[string]string{}
 	b.lowerBounds = map[string]lowerBound{}
 	b.writtenIn(env.LiteralZone)
 	return b

@@ -41,9 +41,11 @@ func (s *Source) Bind(described *arrow.Schema, env binder.Env) (*Rows, error) {
 	if o.Err != nil {
 		return nil, o.Err
 	}
+	r.setJSONCollation(fields, connectors.JSONCollation(described))
 	if err := s.compute(r, fields, columns, env); err != nil {
 		return nil, err
 	}
+	r.setJSONCollation(r.Schema.Fields(), connectors.JSONCollation(described)) // with the computed columns
 	if len(r.added()) == 0 && !r.Changing {
 		r.Lookup = s.LookupTable()
 	}
@@ -61,6 +63,19 @@ func (s *Source) Bind(described *arrow.Schema, env binder.Env) (*Rows, error) {
 		s.Fakes.Bound(r)
 	}
 	return r, o.Err
+}
+
+// setJSONCollation applies the result of connectors.JSONCollation to the columns of the table. It
+// also applies to text, which is how MariaDB stores JSON, and to the old values in a History.
+func (r *Rows) setJSONCollation(columns []arrow.Field, name string) {
+	if name == "" {
+		return
+	}
+	r.JSONCollations = map[string]string{}
+	for _, f := range columns {
+		r.JSONCollations[f.Name] = name
+		r.JSONCollations[plan.OldPrefix+f.Name] = name
+	}
 }
 
 // LookupTable returns the source as the table of a lookup.
@@ -206,7 +221,7 @@ func indexOf(names []string, name string) int {
 
 // compute sets the schema and the columns of r, with the computed columns at their declared positions.
 func (s *Source) compute(r *Rows, stored []arrow.Field, columns []plan.Expr, env binder.Env) error {
-	input := &algebra.Table{Name: s.Name, Schema: arrow.NewSchema(stored, nil)}
+	input := &algebra.Table{Name: s.Name, Schema: arrow.NewSchema(stored, nil), JSONCollations: r.JSONCollations}
 	fields, all := slices.Clone(stored), slices.Clone(columns)
 	for i, c := range s.Tree.Columns {
 		if c.Computed == nil {

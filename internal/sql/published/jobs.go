@@ -241,11 +241,12 @@ type source struct {
 
 func (s source) table(rows int64) *algebra.Table {
 	return &algebra.Table{
-		Name:          s.view.Name,
-		Schema:        s.view.Schema,
-		TypeModifiers: s.view.TypeModifiers,
-		Rows:          float64(max(1, rows)),
-		Source:        algebra.ReadFrom(s),
+		Name:           s.view.Name,
+		Schema:         s.view.Schema,
+		TypeModifiers:  s.view.TypeModifiers,
+		JSONCollations: s.view.JSONCollations,
+		Rows:           float64(max(1, rows)),
+		Source:         algebra.ReadFrom(s),
 	}
 }
 

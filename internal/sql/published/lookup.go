@@ -23,9 +23,10 @@ import (
 // Lookup is the table of a plan that runs repeatedly. It has selected rows of a view, and both may
 // change between runs. It is not safe for concurrent use.
 type Lookup struct {
-	schema    *arrow.Schema
-	key       []arrow.Field
-	modifiers map[string]int32
+	schema         *arrow.Schema
+	key            []arrow.Field
+	modifiers      map[string]int32
+	jsonCollations map[string]string
 
 	view      *view.Materialized
 	selection Selection
@@ -43,7 +44,7 @@ type Selection struct {
 
 // NewLookup returns a lookup in views that have the columns and the key of v.
 func NewLookup(v *view.Materialized) *Lookup {
-	return &Lookup{schema: v.Schema, key: v.Key, modifiers: v.TypeModifiers}
+	return &Lookup{schema: v.Schema, key: v.Key, modifiers: v.TypeModifiers, jsonCollations: v.JSONCollations}
 }
 
 // Table returns the lookup as a table.
@@ -52,7 +53,7 @@ func (l *Lookup) Table(name string) *algebra.Table {
 	narrow = func(d algebra.Demand) *algebra.Table {
 		source := func(name string) []plan.Spec { return algebra.ReadFrom(&lookupSource{l, d})(name) }
 		return &algebra.Table{Name: name, Schema: l.schema, Rows: 1, Source: source, Narrow: narrow,
-			TypeModifiers: l.modifiers}
+			TypeModifiers: l.modifiers, JSONCollations: l.jsonCollations}
 	}
 	return narrow(algebra.Demand{})
 }
@@ -60,7 +61,7 @@ func (l *Lookup) Table(name string) *algebra.Table {
 // Fits reports whether a view has the columns and the key for which the lookup was made.
 func (l *Lookup) Fits(v *view.Materialized) bool {
 	return l.schema.Equal(v.Schema) && slices.EqualFunc(l.key, v.Key, arrow.Field.Equal) &&
-		maps.Equal(l.modifiers, v.TypeModifiers)
+		maps.Equal(l.modifiers, v.TypeModifiers) && maps.Equal(l.jsonCollations, v.JSONCollations)
 }
 
 // Set selects rows of a view that fits. Flows that open or run must have such rows. With a nil view, it

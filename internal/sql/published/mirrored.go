@@ -36,7 +36,7 @@ func (j *Jobs) MirroredTables(job string) ([]*view.MirroredTable, error) {
 // the columns, which only the scan knows. explain may reword the errors of the scan.
 func MirroredTable(t *view.MirroredTable, explain func(error) error) *algebra.Table {
 	const unknownRows = 1000
-	return &algebra.Table{Name: t.Name, Schema: t.Schema, Rows: unknownRows,
+	return &algebra.Table{Name: t.Name, Schema: t.Schema, Rows: unknownRows, JSONCollations: t.JSONCollations(),
 		Source: algebra.ReadFrom(mirroredSource{t, explain})}
 }
 
