@@ -96,6 +96,8 @@ func (c Containment) canBuildLater(manifest *pb.Manifest, n *plan.Node, failed [
 		return true // another copy replaces all of its rows
 	case !c.startsOver(n) && (!isBuilding || n.View == nil):
 		return false // it would miss the rows in between
+	case c.sharesIDs(n, failed):
+		return false // a later build might keep other rows of an id than the results that stay
 	case isBuilding:
 		_, areListed := requiredInputs(manifest, c.Plan, n, false)
 		return areListed && !c.holdsLastCopy(manifest, n, failed)
@@ -106,6 +108,21 @@ func (c Containment) canBuildLater(manifest *pb.Manifest, n *plan.Node, failed [
 		return false // its destination would keep the rows that are deleted in between
 	}
 	return c.hasRepeatableInput(n, failed)
+}
+
+// sharesIDs reports whether a result reads a table with an id column together with a result that
+// stays, and would have to read that table again.
+func (c Containment) sharesIDs(n *plan.Node, failed []*plan.Node) (shares bool) {
+	stays := func(result *plan.Node) bool { return !slices.Contains(failed, result) }
+	isStored := c.storedInputs(n, failed)
+	c.Plan.WalkUpstream(n, func(x *plan.Node) bool {
+		if x.Top != nil && x.Top.OfIDs && !isStored[x] {
+			shares = shares || slices.ContainsFunc(resultsAfter(c.Plan, x.Name), stays)
+		}
+		// The next build finds the same rows to scan.
+		return !isStored[x] && x.Kind != plan.KindBackfill
+	})
+	return shares
 }
 
 // holdsLastCopy reports whether a result that is being built is the only holder of earlier rows of a
@@ -173,6 +190,17 @@ func (c Containment) queryOf(n *plan.Node) *plan.Query {
 // hasRepeatableInput reports whether a result reads only constants, tables that can be copied
 // again, and views that stay. A stream may expire while the result is set aside.
 func (c Containment) hasRepeatableInput(n *plan.Node, failed []*plan.Node) bool {
+	isStored := c.storedInputs(n, failed)
+	mayExpire := false
+	c.Plan.WalkUpstream(n, func(x *plan.Node) bool {
+		mayExpire = mayExpire || (x.Source != nil && !isStored[x] && !isRepeatable(x))
+		return !isStored[x]
+	})
+	return !mayExpire
+}
+
+// storedInputs returns the nodes whose rows a later build of a result could scan in views that stay.
+func (c Containment) storedInputs(n *plan.Node, failed []*plan.Node) map[*plan.Node]bool {
 	isStored := map[*plan.Node]bool{}
 	if q := c.queryOf(n); q != nil && !q.UsesEventTime { // stored rows have no event time
 		for _, v := range c.Plan.Nodes {
@@ -181,12 +209,7 @@ func (c Containment) hasRepeatableInput(n *plan.Node, failed []*plan.Node) bool 
 			}
 		}
 	}
-	mayExpire := false
-	c.Plan.WalkUpstream(n, func(x *plan.Node) bool {
-		mayExpire = mayExpire || (x.Source != nil && !isStored[x] && !isRepeatable(x))
-		return !isStored[x]
-	})
-	return !mayExpire
+	return isStored
 }
 
 // resultsFailedBy returns the results in the plan of a manifest that a rejection concerns.
