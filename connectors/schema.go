@@ -62,15 +62,19 @@ func DefaultCollation(s *arrow.Schema) string {
 	return name
 }
 
-// WithJSONCollation returns s with the collation of the text that ->> extracts from its columns.
-func WithJSONCollation(s *arrow.Schema, name string) *arrow.Schema {
-	return annotate(s, jsonMetadata, name)
+// WithJSONCollations returns s with the collation of the text that ->> extracts from each of some
+// columns, by name.
+func WithJSONCollations(s *arrow.Schema, collations map[string]string) *arrow.Schema {
+	if len(collations) == 0 {
+		return s
+	}
+	return annotate(s, jsonMetadata, collations)
 }
 
-// JSONCollation returns the name that was passed to WithJSONCollation, or "".
-func JSONCollation(s *arrow.Schema) string {
-	name, _ := annotation[string](s, jsonMetadata)
-	return name
+// JSONCollations returns the collations that were passed to WithJSONCollations, or nil.
+func JSONCollations(s *arrow.Schema) map[string]string {
+	collations, _ := annotation[map[string]string](s, jsonMetadata)
+	return collations
 }
 
 // WithEncodings returns s with the encodings that a source has inferred for its columns, by name.

@@ -42,7 +42,7 @@ type Materialized struct {
 	// TypeModifiers has the modifiers of the columns that come unchanged from a captured table, by
 	// name, as of the job's last start. See connectors.WithTypeModifiers.
 	TypeModifiers map[string]int32
-	// JSONCollations is like TypeModifiers, for connectors.WithJSONCollation.
+	// JSONCollations is as in connectors.WithJSONCollations. Callers must not modify it.
 	JSONCollations map[string]string
 	// Omitted describes the input that is missing from the view, or from the views that its job
 	// follows.
@@ -88,7 +88,7 @@ func (v *View) Materialized() ([]*Materialized, error) {
 
 func (v *View) materializedOf(s *version) (all []*Materialized, err error) {
 	sizes := checkpoint.TableSizes(s.manifest)
-	notes := sourceNotes{}
+	modifiers := sourceModifiers{}
 	ids := map[string]uint64{}
 	for _, r := range s.manifest.Results {
 		if r.Failure == nil {
@@ -116,7 +116,8 @@ func (v *View) materializedOf(s *version) (all []*Materialized, err error) {
 			size = checkpoint.TableSizes(&pb.Manifest{Stages: []*pb.Stage{earlier.Stage}})[t.holder]
 		}
 		m.Rows, m.Bytes = size.Rows, size.Bytes
-		notes.annotate(m, t.origins)
+		m.TypeModifiers = modifiers.of(s.manifest, t)
+		m.JSONCollations = t.relation.JSONCollations
 		m.use(t)
 		all = append(all, m)
 	}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"maps"
 	"slices"
 	"strings"
 
@@ -15,6 +16,8 @@ import (
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/arrow/schemacodec"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/operators"
 	"github.com/sabot-stream/sabot/internal/operators/changelog"
@@ -88,9 +91,8 @@ func (m *MirroredTable) JSONCollations() map[string]string {
 		if !n.QueriesTable(m.named.Mirror, m.named.MirrorTable) {
 			continue
 		}
-		name := sourceNotes{}.of(m.snap.manifest, n.Name).jsonCollation
-		for _, f := range m.Schema.Fields() {
-			all[f.Name] = name
+		if schema, err := schemacodec.Decode(checkpoint.SourceOf(m.snap.manifest, n.Name).GetSchema()); err == nil {
+			maps.Copy(all, connectors.JSONCollations(schema))
 		}
 	}
 	return all

@@ -48,17 +48,17 @@ type table struct {
 	decoder *rowkey.Decoder
 	rows    operator.RowView
 
-	published *plan.ViewSpec               // nil unless the table is a materialized view
-	fields    []arrow.Field                // of such a view: the fields of its stored rows
-	groups    *groupagg.SharedGroups       // of such a view, if it has no segments of its own
-	inPlace   bool                         // of such a view: see checkpoint.InPlaceTerm
-	repaired  uint64                       // of such a view: see checkpoint.OmittedFrom
-	watermark Watermark                    // of such a view
-	labels    []*pb.EnumLabel              // of such a view, followed by those of the whole job
-	comments  map[string]string            // of such a view
-	origins   map[string]plan.ColumnOrigin // of such a view
-	query     string                       // of such a view
-	warnings  []string                     // of such a view: see Materialized.StateWarnings
+	published *plan.ViewSpec         // nil unless the table is a materialized view
+	fields    []arrow.Field          // of such a view: the fields of its stored rows
+	groups    *groupagg.SharedGroups // of such a view, if it has no segments of its own
+	inPlace   bool                   // of such a view: see checkpoint.InPlaceTerm
+	repaired  uint64                 // of such a view: see checkpoint.OmittedFrom
+	watermark Watermark              // of such a view
+	labels    []*pb.EnumLabel        // of such a view, followed by those of the whole job
+	comments  map[string]string      // of such a view
+	relation  plan.Relation          // of such a view
+	query     string                 // of such a view
+	warnings  []string               // of such a view: see Materialized.StateWarnings
 	// replaced is set if the table holds the earlier rows of a view that is being built.
 	replaced *pb.ReplacedView
 
@@ -179,7 +179,7 @@ func tablesOf(manifest *pb.Manifest) ([]*table, error) {
 			x.labels = slices.Concat(checkpoint.OperatorOf(manifest, n.Name).GetLabels(), labels)
 			x.comments = job.Script.CommentsOn(x.View)
 			x.warnings = job.StateWarningsOf(n)
-			x.origins = originsOf(&job, x.View)
+			x.relation = relationOf(&job, x.View)
 		}
 		if n.Index != nil {
 			_, of := job.IndexInputs(n)
@@ -190,45 +190,32 @@ func tablesOf(manifest *pb.Manifest) ([]*table, error) {
 	return out, nil
 }
 
-func originsOf(job *plan.Plan, view string) map[string]plan.ColumnOrigin {
+func relationOf(job *plan.Plan, view string) plan.Relation {
 	for _, r := range job.Relations {
 		if r.Kind == plan.MaterializedRelation && r.Name == view {
-			return r.Origins
+			return *r
 		}
 	}
-	return nil
+	return plan.Relation{}
 }
 
-// sourceNotes caches the annotations of a manifest's sources, by source.
-type sourceNotes map[string]annotations
+// sourceModifiers caches the type modifiers of a manifest's sources, by source and column.
+type sourceModifiers map[string]map[string]int32
 
-// annotations holds the metadata of a source's schema that queries need.
-type annotations struct {
-	modifiers     map[string]int32
-	jsonCollation string
-}
-
-func (s sourceNotes) of(manifest *pb.Manifest, source string) annotations {
-	if _, cached := s[source]; !cached {
-		schema, err := schemacodec.Decode(checkpoint.SourceOf(manifest, source).GetSchema())
-		if err != nil { // the optimizer may have removed the source
-			return annotations{}
+// of returns the modifiers of a view's columns.
+func (s sourceModifiers) of(manifest *pb.Manifest, view *table) map[string]int32 {
+	modifiers := map[string]int32{}
+	for column, origin := range view.relation.Origins {
+		if _, cached := s[origin.Source]; !cached {
+			schema, err := schemacodec.Decode(checkpoint.SourceOf(manifest, origin.Source).GetSchema())
+			if err != nil { // the optimizer may have removed the source
+				continue
+			}
+			s[origin.Source] = connectors.TypeModifiers(schema)
 		}
-		s[source] = annotations{connectors.TypeModifiers(schema), connectors.JSONCollation(schema)}
-	}
-	return s[source]
-}
-
-// annotate sets the TypeModifiers and JSONCollations of a view.
-func (s sourceNotes) annotate(m *Materialized, origins map[string]plan.ColumnOrigin) {
-	m.TypeModifiers, m.JSONCollations = map[string]int32{}, map[string]string{}
-	for column, origin := range origins {
-		notes := s.of(m.snap.manifest, origin.Source)
-		if modifier, ok := notes.modifiers[origin.Column]; ok {
-			m.TypeModifiers[column] = modifier
-		}
-		if notes.jsonCollation != "" {
-			m.JSONCollations[column] = notes.jsonCollation
+		if modifier, ok := s[origin.Source][origin.Column]; ok {
+			modifiers[column] = modifier
 		}
 	}
+	return modifiers
 }

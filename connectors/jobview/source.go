@@ -84,11 +84,12 @@ func (s Source) Describe(ctx context.Context, req connectors.DescribeRequest) (
 		return nil, nil, err
 	}
 	splits := []connectors.Split{{ID: connectors.SplitID(m.QualifiedName())}}
-	if s.InsertsOnly {
-		return arrow.NewSchema(fields, nil), splits, nil
-	}
 	// The key of a view need not be unique, and a new definition may change it.
-	return connectors.ChangeSchema(fields, nil), splits, nil
+	schema := connectors.ChangeSchema(fields, nil)
+	if s.InsertsOnly {
+		schema = arrow.NewSchema(fields, nil)
+	}
+	return connectors.WithJSONCollations(schema, m.JSONCollations), splits, nil
 }
 
 // fields returns the columns to read. After the first start, the reader reports those that are

@@ -261,6 +261,7 @@ func TestTextFromJSON(t *testing.T) {
 		}
 		script := fmt.Sprintf(`create mirror db from (connector = 'mysql', url = '%s');
 			create materialized view copied as select * from t;
+			create materialized view nested with (history = '1h') as select id, jsonb_build_array(j::jsonb) list from t;
 			create materialized view unrelated as select count(*) from t, (values ('{"a": "x "}'::jsonb)) o(doc)
 				where doc->>'a' = 'x';`, db.URL)
 		wants := map[string][]string{"table j.unrelated": {"0"}}
@@ -275,6 +276,10 @@ func TestTextFromJSON(t *testing.T) {
 		options := run.Options{Store: store, UntilIdle: true}
 		_, err := run.Run(t.Context(), sqljob.Parse("j.sql", script, nil, allconnectors.Connectors()...), options)
 		must(t, err)
+		const ofComputed = "select id from j.nested where list->0->>'a' = 'x'"
+		_, err = run.Run(t.Context(), sqljob.Parse("f.sql", "create materialized view v as "+ofComputed, nil), options)
+		must(t, err)
+		wants[ofComputed], wants["table f.v"] = wants["table j.v0"], wants["table j.v0"]
 		reader := sql.Open(sql.Options{Bucket: store})
 		defer reader.Close()
 		for query, want := range wants {

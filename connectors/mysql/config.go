@@ -132,10 +132,13 @@ func (c *config) schema(t *server.Table) (_ *arrow.Schema, unreadable map[string
 	if !c.insertsOnly {
 		schema = connectors.ChangeSchema(fields, c.declaredKey(t))
 	}
-	if !c.textAsBytes {
-		schema = connectors.WithJSONCollation(schema, collation.CoercibleBinary)
+	collations := map[string]string{}
+	for _, f := range fields {
+		if !c.textAsBytes && types.LayoutOf(f.Type) == types.Bytes { // MariaDB stores JSON as text
+			collations[f.Name] = collation.CoercibleBinary
+		}
 	}
-	return schema, unreadable, nil
+	return connectors.WithJSONCollations(schema, collations), unreadable, nil
 }
 
 // declaredTypes returns the types that the user has chosen, by the names in the table. It omits a

@@ -36,6 +36,8 @@ type Relation struct {
 	Nodes []string `json:"nodes,omitempty"`
 	// Origins has the columns that a materialized view takes unchanged from captured tables, by name.
 	Origins map[string]ColumnOrigin `json:"origins,omitempty"`
+	// JSONCollations is set for a materialized view, as in connectors.WithJSONCollations.
+	JSONCollations map[string]string `json:"json_collations,omitempty"`
 	// Stars has the captured tables that a view or a sink selects with *. It maps the name of each source to the
 	// columns that the statement knows of it.
 	Stars map[string][]string `json:"stars,omitempty"`

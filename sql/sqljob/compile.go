@@ -375,7 +375,9 @@ func (c *compiler) view(r *relation) (*view, error) {
 	}
 	c.views[r] = v
 	c.describeQuery(plan.MaterializedRelation, q, v.stored.Name)
-	c.planRelation(plan.MaterializedRelation, q.name).Origins = c.originsOf(q)
+	described := c.planRelation(plan.MaterializedRelation, q.name)
+	described.Origins = c.originsOf(q)
+	described.JSONCollations = q.binder.JSONCollations(q.bound)
 	return v, nil
 }
 

@@ -208,7 +208,9 @@ func (b *Binder) jsonCollation(values ...plan.Expr) string {
 func (b *Binder) JSONCollations(r Relation) map[string]string {
 	all := map[string]string{}
 	for _, o := range r.Outputs {
-		all[o.Name] = b.jsonCollations[o.Column]
+		if name := b.jsonCollations[o.Column]; name != "" {
+			all[o.Name] = name
+		}
 	}
 	return all
 }

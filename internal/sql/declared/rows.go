@@ -41,11 +41,11 @@ func (s *Source) Bind(described *arrow.Schema, env binder.Env) (*Rows, error) {
 	if o.Err != nil {
 		return nil, o.Err
 	}
-	r.setJSONCollation(fields, connectors.JSONCollation(described))
+	r.JSONCollations = jsonCollationsOf(columns, described)
 	if err := s.compute(r, fields, columns, env); err != nil {
 		return nil, err
 	}
-	r.setJSONCollation(r.Schema.Fields(), connectors.JSONCollation(described)) // with the computed columns
+	r.JSONCollations = jsonCollationsOf(r.Columns, described) // with the computed columns
 	if len(r.added()) == 0 && !r.Changing {
 		r.Lookup = s.LookupTable()
 	}
@@ -65,17 +65,18 @@ func (s *Source) Bind(described *arrow.Schema, env binder.Env) (*Rows, error) {
 	return r, o.Err
 }
 
-// setJSONCollation applies the result of connectors.JSONCollation to the columns of the table. It
-// also applies to text, which is how MariaDB stores JSON, and to the old values in a History.
-func (r *Rows) setJSONCollation(columns []arrow.Field, name string) {
-	if name == "" {
-		return
+// jsonCollationsOf returns algebra.Table.JSONCollations for columns that are computed from those of
+// a connector. It also covers their old values in a History.
+func jsonCollationsOf(columns []plan.Expr, described *arrow.Schema) map[string]string {
+	ofInput, all := connectors.JSONCollations(described), map[string]string{}
+	for _, e := range columns {
+		for _, input := range e.Columns() {
+			if name := ofInput[input]; name != "" {
+				all[e.Name], all[plan.OldPrefix+e.Name] = name, name
+			}
+		}
 	}
-	r.JSONCollations = map[string]string{}
-	for _, f := range columns {
-		r.JSONCollations[f.Name] = name
-		r.JSONCollations[plan.OldPrefix+f.Name] = name
-	}
+	return all
 }
 
 // LookupTable returns the source as the table of a lookup.
