@@ -10,6 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/bench/nexmarkgen"
 	"github.com/sabot-stream/sabot/connectors/file"
 	"github.com/sabot-stream/sabot/connectors/nexmark"
@@ -26,11 +27,12 @@ func workloads(t *testing.T) []workload {
 	if err := nexmarkgen.Generate(t.Context(), source, events, file.Parquet); err != nil {
 		t.Fatal(err)
 	}
-	return []workload{
-		nexmarkQuery("q4", events),
-		nexmarkQuery("q8", events),
-		nexmarkQuery("q19", events),
-		nexmarkQuery("q20", events),
+	var all []workload
+	for _, q := range []string{"q4", "q8", "q19", "q20"} {
+		p := queries.Params{Query: q, EventsDir: events, Output: "out"}
+		all = append(all, nexmarkQuery(q+"-go", queries.Job, p), nexmarkQuery(q+"-sql", nexmarksql.Job, p))
+	}
+	return append(all, []workload{
 		{"changing-join", changingJoin},
 		{"idle-commit", idleCommit},
 		{"wide-start", wideStart},
@@ -48,13 +50,13 @@ func workloads(t *testing.T) []workload {
 		fewChanges("above-shop-mean", "select id from sales qualify cents > avg(cents) over (partition by shop)"),
 		fewChanges("none-larger", `select id from sales a
 			where not exists (select from sales b where b.shop = a.shop and b.cents > a.cents)`),
-	}
+	}...)
 }
 
-func nexmarkQuery(name, events string) workload {
+func nexmarkQuery(name string, build func(queries.Params) *sabot.Job, p queries.Params) workload {
 	return workload{name, func(t *testing.T, o run.Options, measure func(func())) {
 		o.Checkpoint = 53 * time.Millisecond // about five batches
-		job := nexmarksql.Job(queries.Params{Query: name, EventsDir: events, Output: "out"})
+		job := build(p)
 		measure(func() {
 			if _, err := run.Run(t.Context(), job, o); err != nil {
 				t.Fatal(err)

@@ -20,7 +20,7 @@ func (c *Counter) Add(n int) {
 	}
 }
 
-// Measure calls f, and returns what all goroutines have added meanwhile. Calls must not overlap.
+// Measure calls f, and returns the sum of all additions in that time. Calls must not overlap.
 func (c *Counter) Measure(f func()) int64 {
 	var sum atomic.Int64
 	c.sum.Store(&sum)
