@@ -320,6 +320,7 @@ func TestRequestsOfADeletedJob(t *testing.T) {
 }
 
 func TestLastRowsOfAFailedViewKeepTheirOmissions(t *testing.T) {
+	tier.Integration(t)
 	s := startShop(t, takesViews)
 	c := s.connect()
 	c.do("create materialized view shop.a as select cents from orders")

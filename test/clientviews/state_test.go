@@ -8,6 +8,7 @@ import (
 
 	"github.com/sabot-stream/sabot/internal/clock"
 	"github.com/sabot-stream/sabot/internal/control/savepoint"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/run"
 )
 
@@ -37,6 +38,7 @@ func (c client) createOverExpiredClicks(query string) {
 }
 
 func TestMishapKeepsTheStateOfAClientView(t *testing.T) {
+	tier.Integration(t)
 	for name, mishap := range map[string]func(s *shop, pages string) (fix func()){
 		"missing input": func(s *shop, pages string) func() {
 			s.must(os.Rename(pages, pages+".away"))
@@ -74,6 +76,7 @@ func TestMishapKeepsTheStateOfAClientView(t *testing.T) {
 }
 
 func TestSavepointKeepsTheStateOfAFailedView(t *testing.T) {
+	tier.Integration(t)
 	s := newShop(t, takesViews+ownView)
 	c := s.connectWhileStopped()
 	c.createOverExpiredClicks("select count(*) from clicks")
