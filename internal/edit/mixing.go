@@ -141,28 +141,58 @@ func isConversion(e plan.Expr) bool {
 	return e.Op == plan.OpCol
 }
 
-// noteMovedCondition reports a condition that may have moved from behind a node to its input. The
-// stored rows would then pass it in neither place.
-func (r *reporter) noteMovedCondition(n, s *plan.Node) {
+// noteChangesOnBothSides reports a node whose stored rows have passed other steps than new rows do,
+// if the steps after the node have changed in a way that may make up for that.
+func (r *reporter) noteChangesOnBothSides(n, s *plan.Node) {
 	next, sink := r.plan.of(n).next, r.plan.of(r.continuesIn[n]).next
 	was := r.results[sink].was
 	if !n.Inexact || next == nil || was == nil || !r.emitsStoredRows(s) {
 		return
 	}
-	beforeThen, afterThen := r.unsided.stored.conditionsAround(s, was)
-	beforeNow, afterNow := r.unsided.next.conditionsAround(next, sink)
-	for id, added := range beforeNow {
-		if _, isOld := beforeThen[id]; isOld && !s.Inexact { // all stored rows have passed it
+	then, now := r.unsided.stored.stepsAround(s, was), r.unsided.next.stepsAround(next, sink)
+	mayRepeatOtherwise := r.redefined[s] && (r.stored.repeatsRows(s) || r.next.repeatsRows(next))
+	switch {
+	case mayHaveMovedCondition(then, now, s.Inexact):
+		r.note(n, "", Dropped, "%s may hold rows that the current filter of its input rejects, and a later "+
+			"condition on the same column no longer removes them", r.ofMerged.pronoun(n))
+	case mayRepeatOtherwise && lacksAny(now.results, then.results) && lacksAny(then.results, now.results):
+		r.note(n, "", Dropped, "%s may now get each input row more or less often, and the steps after it have "+
+			"changed too: if these changes are unrelated, make them one at a time", r.ofMerged.pronoun(n))
+	}
+}
+
+// mayHaveMovedCondition reports whether a condition may have moved from behind a node to its input.
+// The stored rows would then pass it in neither place.
+func mayHaveMovedCondition(then, now steps, wasInexact bool) bool {
+	for id, added := range now.before {
+		if _, isOld := then.before[id]; isOld && !wasInexact { // all stored rows have passed it
 			continue
 		}
-		for id, removed := range afterThen {
-			if _, isKept := afterNow[id]; !isKept && added.overlaps(removed) {
-				r.note(n, "", Dropped, "%s may hold rows that the current filter of its input rejects, and a later "+
-					"condition on the same column no longer removes them", r.ofMerged.pronoun(n))
-				return
+		for id, removed := range then.after {
+			if _, isKept := now.after[id]; !isKept && added.overlaps(removed) {
+				return true
 			}
 		}
 	}
+	return false
+}
+
+// lacksAny reports whether a set lacks an element of another.
+func lacksAny(set, other map[digest]bool) bool {
+	for id := range other {
+		if !set[id] {
+			return true
+		}
+	}
+	return false
+}
+
+// repeatsRows reports whether a row of a source may reach an input of n several times. A filter can
+// then change a sum by a constant factor, for which a later division makes up.
+func (g *graph) repeatsRows(n *plan.Node) bool {
+	return g.upstream(n, func(x *plan.Node) bool {
+		return x != n && (len(x.Inputs) > 1 || x.Unnest != nil || x.Lookup != nil)
+	}) != nil
 }
 
 // emitsStoredRows reports whether a stored node has state that may yet appear in its results.
@@ -187,10 +217,14 @@ func (a sourceColumns) overlaps(b sourceColumns) bool {
 	return false
 }
 
-// conditionsAround returns the conditions that the rows of a sink pass before n stores them, and
-// those that they pass afterward.
-func (d *digester) conditionsAround(n, sink *plan.Node) (before, after map[digest]sourceColumns) {
-	before, after = map[digest]sourceColumns{}, map[digest]sourceColumns{}
+// steps describes the way of a sink's rows through one stateful node.
+type steps struct {
+	before, after map[digest]sourceColumns // the conditions that rows pass before and after they are stored
+	results       map[digest]bool          // the latter conditions, and the formulas of the sink's columns
+}
+
+func (d *digester) stepsAround(n, sink *plan.Node) steps {
+	before, after := map[digest]sourceColumns{}, map[digest]sourceColumns{}
 	isNode := func(x *plan.Node) bool { return x == n }
 	precedes, follows := d.upstreamOf(isNode), d.downstreamOf(isNode)
 	d.WalkUpstream(sink, func(x *plan.Node) bool {
@@ -203,7 +237,14 @@ func (d *digester) conditionsAround(n, sink *plan.Node) (before, after map[diges
 		}
 		return true
 	})
-	return before, after
+	results := map[digest]bool{}
+	for id := range after {
+		results[id] = true
+	}
+	for _, c := range d.input(sink, 0).Columns {
+		results[d.operand(sink, c.Name)] = true
+	}
+	return steps{before, after, results}
 }
 
 // sourceColumnsOf traces an expression over the input of n to the sources.

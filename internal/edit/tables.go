@@ -75,7 +75,7 @@ func (r *reporter) noteOperator(n, s *plan.Node) {
 	if s == nil || r.continuesIn[n] == nil || r.plan.yieldsOnlyLateRows(n) {
 		return
 	}
-	r.noteMovedCondition(n, s)
+	r.noteChangesOnBothSides(n, s)
 	if hasAccumulators(n) {
 		r.noteAggregates(n, s)
 	}
