@@ -135,6 +135,9 @@ func TestVersionsAndDeletesOutOfOrder(t *testing.T) {
 		{"c,10,10 d,10,40 / c,30,40", "10 30 30 30"}, // the row is inserted again with an earlier time
 		{"c,10,10 d,10,- / c,30,30", "10 30 30 30"},  // the time of the delete is estimated as 50
 	}
+	for _, order := range permutations([]string{"c,10,10", "d,10,30", "c,40,40", "d,40,50"}) {
+		cases = append(cases, struct{ changes, want string }{strings.Join(slices.Insert(order, 2, "/"), " "), "10 0 40 0"})
+	}
 	var files [2]string
 	var want []string
 	sales := "at,id,k\n"
@@ -152,6 +155,7 @@ func TestVersionsAndDeletesOutOfOrder(t *testing.T) {
 	}
 	script := strings.ReplaceAll(watched(salesAndPrices), "at as at", "at as at - interval '45 minutes'") +
 		"create materialized view v as select s.k, id, coalesce(price, 0) price from sales s left join" + asOfSale
+	script = strings.Replace(script, "price int", "price int not null", 1)
 	write(t, "p-1.jsonl", files[0])
 	write(t, "s-1.csv", sales+minuteOf(200)+",0,0\n")
 	play(t, script)
@@ -168,11 +172,24 @@ func committedPriceEvent(k int, change string) string {
 	if _, err := fmt.Sscanf(change, "%c,%d,%d", &op, &minute, &commit); err == nil {
 		source = fmt.Sprintf(`"ts_ms":%d`, time.Date(2000, 1, 1, 0, commit, 0, 0, time.UTC).UnixMilli())
 	}
+	price := fmt.Sprint(minute)
 	if op == 'd' {
-		image = "before"
+		image, price = "before", "null"
 	}
-	return fmt.Sprintf(`{"op":"%c",%q:{"k":%d,"price":%d,"at":%q},"source":{%s}}`+"\n",
-		op, image, k, minute, minuteOf(minute), source)
+	return fmt.Sprintf(`{"op":"%c",%q:{"k":%d,"price":%s,"at":%q},"source":{%s}}`+"\n",
+		op, image, k, price, minuteOf(minute), source)
+}
+
+func permutations(items []string) (all [][]string) {
+	if len(items) == 0 {
+		return [][]string{nil}
+	}
+	for i, last := range items {
+		for _, rest := range permutations(slices.Concat(items[:i], items[i+1:])) {
+			all = append(all, append(rest, last))
+		}
+	}
+	return all
 }
 
 func TestVersionsOfTheLatestRows(t *testing.T) {

@@ -18,7 +18,7 @@ import (
 // applyByTime is apply for the plan.Versions of a stream of change events.
 func (x *normalize) applyByTime(slot uint32, b *batch.Batch, row int32, op string, out operator.Collector) error {
 	v, _ := connectors.ParseChangeVersion(versionAt(b, row))
-	last, _ := x.versions.stored(slot)
+	last, seen := x.versions.stored(slot)
 	if v.HasPosition() || last.HasPosition() || b.Times == nil {
 		return x.apply(slot, b, row, op, out)
 	}
@@ -27,10 +27,23 @@ func (x *normalize) applyByTime(slot uint32, b *batch.Batch, row int32, op strin
 		if own != base.NoTime && max(own, committed) < deleted {
 			return x.applyBeforeDelete(slot, b, row, op, out)
 		}
-		return x.apply(slot, b, row, op, out)
+		err := x.apply(slot, b, row, op, out)
+		if committed != base.NoTime && committed < commitTime(last) {
+			x.versions.store(slot, last, seen) // Deletes are compared with the latest commit.
+		}
+		return err
 	}
 
 	switch stored := x.storedTime(slot); {
+	case committed != base.NoTime && committed != deleted && *x.copies(slot) == 0:
+		// The tombstone has only the latest delete, but this one may end a version that is yet to
+		// come.
+		if err := x.apply(slot, b, row, op, out); err != nil {
+			return err
+		}
+		x.putTombstone(slot, row, max(deleted, committed))
+		x.history.beginDelete(committed)
+		return x.emit(slot, -1, nil, out)
 	case committed != base.NoTime && committed < min(stored, commitTime(last)):
 		x.history.beginDelete(committed) // It ends an earlier version than the stored row.
 		return x.emit(slot, -1, nil, out)
@@ -48,8 +61,8 @@ func (x *normalize) applyByTime(slot uint32, b *batch.Batch, row int32, op strin
 }
 
 // applyBeforeDelete emits a version that precedes the tombstone of its key, and then repeats the
-// delete. The consumer may have forgotten the delete, or have never got it because the key had no
-// row.
+// delete. The consumer may have forgotten the delete, or have never got it because it had neither
+// a row nor a commit time.
 func (x *normalize) applyBeforeDelete(slot uint32, b *batch.Batch, row int32, op string, out operator.Collector) error {
 	deleted := x.tombstone(slot)
 	x.history.precedesDelete = true

@@ -150,6 +150,9 @@ func (r *Rows) convert(selected func(column string) bool) (steps []plan.Spec) {
 	for _, check := range checks[1:] {
 		all = all.And(check)
 	}
+	if r.Options.History == plan.Versions { // a delete that has overtaken its row may have only a key
+		all = plan.If(plan.Col(plan.ChangeColumn).Eq(connectors.OpDelete), true, all)
+	}
 	return append(steps, plan.FilterSpec{Condition: all})
 }
 
