@@ -119,6 +119,9 @@ func Discovered(manifest *pb.Manifest, l Listing, owner func() uint32) (f Found)
 			src.Discoveries++
 		}
 		f.Added = append(f.Added, admit(src, n, start, owner))
+		if n.FollowsGap {
+			src.Gaps++
+		}
 		if n.Warning != "" {
 			f.Warnings = append(f.Warnings, n.Warning)
 		}
@@ -286,6 +289,7 @@ func Abandon(manifest *pb.Manifest, source, id string) (ok bool) {
 				return false
 			}
 			ok = true
+			src.Gaps++
 			retireCounts(manifest, src, s)
 			BumpGeneration(manifest)
 			return true

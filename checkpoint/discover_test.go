@@ -10,6 +10,7 @@ import (
 
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/plan"
 )
 
 // liveManifest returns sampleManifest with a live source of the given splits, owned by group 0.
@@ -76,8 +77,12 @@ func TestDiscoveredMissing(t *testing.T) {
 	if manifest.Generation != generation+1 {
 		t.Error("the job was not restarted, although a group reads the abandoned split")
 	}
-	discover(manifest, &pb.Split{Id: "b", Version: "2"})
+	discover(manifest, &pb.Split{Id: "b", Version: "2", FollowsGap: true})
 	wantSplits(t, manifest, "a", "b")
+	source := &plan.Node{Name: "src", Source: &plan.SourceSpec{}}
+	if omitted, _ := OmittedFrom(manifest, &plan.Plan{Nodes: []*plan.Node{source}}, source); omitted.Gaps != 2 {
+		t.Errorf("readers learn of %d gaps, want one for the abandoned split, and one for its successor", omitted.Gaps)
+	}
 	if b := manifest.Sources[0].Splits[1]; b.Version != "2" || b.Added == 0 {
 		t.Errorf("the new version is %v, want an unread split", b)
 	}

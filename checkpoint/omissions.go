@@ -32,7 +32,8 @@ func OmittedFrom(manifest *pb.Manifest, p *plan.Plan, result *plan.Node) (o conn
 		o.Uncertain = o.Uncertain || inherited.Uncertain
 		repaired = max(repaired, counts.GetRepaired())
 		if n.Source != nil {
-			o.Gaps += splitsSetAside(SourceOf(manifest, n.Name))
+			source := SourceOf(manifest, n.Name)
+			o.Gaps += source.GetGaps() + splitsSetAside(source)
 		}
 		return true
 	})

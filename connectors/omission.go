@@ -14,7 +14,8 @@ type Omission struct {
 	// Gaps counts the files that are set aside, and the ranges of expired input that were skipped.
 	Gaps int64 `json:"gaps,omitempty"`
 	// Uncertain means that further rows may be missing. Only the newest checkpoint of a job has
-	// counts, and the result stems from an earlier one.
+	// counts, and the result stems from an earlier one. It is also set while a followed view has
+	// failed.
 	Uncertain bool `json:"uncertain,omitempty"`
 }
 

@@ -75,6 +75,9 @@ type Split struct {
 	// the split. The engine stores it in the checkpoint and shows it in summaries and in the job's
 	// status.
 	Warning string
+	// FollowsGap means that the source has skipped input before a new split, which it will never
+	// read. Readers of the job's views are warned of that.
+	FollowsGap bool
 }
 
 // Reader reads one split. It is used by one goroutine.
@@ -118,6 +121,8 @@ type Chunk struct {
 	NotBefore time.Time
 	// Schemas lists the registered schemas with which the rows were decoded.
 	Schemas []SchemaUse
+	// FollowsGap is as in Split, for a reader that skips input by itself instead of returning Lost.
+	FollowsGap bool
 	// Omitted is for a source with one split whose input is itself an incomplete result. Unless it
 	// is nil, it replaces the previous value, and After must be a new position. Readers of the
 	// job's views are warned of it.

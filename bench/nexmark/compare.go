@@ -127,8 +127,8 @@ func (o Options) printComparison(c comparison) error {
 	return err
 }
 
-// compareSQL prints the median ratio of the CPU times of each query in SQL and in Go, and their geometric
-// mean. The tests of the queries check their results.
+// compareSQL prints the median ratio of the CPU times of each query in SQL and in Go, and their
+// geometric mean. The tests of the queries check their results.
 func (o Options) compareSQL(ctx context.Context, events, work string) error {
 	logs := 0.0
 	for _, q := range o.Queries {

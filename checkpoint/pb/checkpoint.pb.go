@@ -3955,6 +3955,7 @@ type Source struct {
 	Idle           bool     `protobuf:"varint,15,opt,name=idle,proto3" json:"idle,omitempty"`                                          // no split has been open for the idle timeout
 	Warnings       []string `protobuf:"bytes,45,rep,name=warnings,proto3" json:"warnings,omitempty"`                                   // the most recent warnings about its splits, oldest first
 	WarningCount   int64    `protobuf:"varint,46,opt,name=warning_count,json=warningCount,proto3" json:"warning_count,omitempty"`      // total for the run, including warnings that are no longer listed
+	Gaps           int64    `protobuf:"varint,309,opt,name=gaps,proto3" json:"gaps,omitempty"`                                         // as in OperatorCounts, for the gaps that discoveries have found instead of readers
 	OmittedColumns []string `protobuf:"bytes,70,rep,name=omitted_columns,json=omittedColumns,proto3" json:"omitted_columns,omitempty"` // that its table had gained at the last start, and a SELECT * lacks
 	Sequential     bool     `protobuf:"varint,47,opt,name=sequential,proto3" json:"sequential,omitempty"`                              // one lane reads the splits one at a time, in the order listed
 	LastOrdinal    uint64   `protobuf:"varint,48,opt,name=last_ordinal,json=lastOrdinal,proto3" json:"last_ordinal,omitempty"`         // the highest Split.ordinal so far
@@ -4125,6 +4126,13 @@ func (x *Source) GetWarnings() []string {
 func (x *Source) GetWarningCount() int64 {
 	if x != nil {
 		return x.WarningCount
+	}
+	return 0
+}
+
+func (x *Source) GetGaps() int64 {
+	if x != nil {
+		return x.Gaps
 	}
 	return 0
 }
@@ -4457,10 +4465,11 @@ type Split struct {
 	Problem     string `protobuf:"bytes,45,opt,name=problem,proto3" json:"problem,omitempty"`          // why it was set aside before its end; it then counts as ended
 	Interrupted bool   `protobuf:"varint,46,opt,name=interrupted,proto3" json:"interrupted,omitempty"` // it was set aside because it moved or changed, so a successor is likely
 	// Set in listings only, never stored. See connectors.Split.
-	Replaces string    `protobuf:"bytes,47,opt,name=replaces,proto3" json:"replaces,omitempty"`
-	Warning  string    `protobuf:"bytes,48,opt,name=warning,proto3" json:"warning,omitempty"`
-	Ordinal  uint64    `protobuf:"varint,49,opt,name=ordinal,proto3" json:"ordinal,omitempty"` // numbers the splits of a source from 1, in the order of their discovery
-	Copy     TableCopy `protobuf:"varint,480,opt,name=copy,proto3,enum=sabot.checkpoint.v1.TableCopy" json:"copy,omitempty"`
+	Replaces   string    `protobuf:"bytes,47,opt,name=replaces,proto3" json:"replaces,omitempty"`
+	Warning    string    `protobuf:"bytes,48,opt,name=warning,proto3" json:"warning,omitempty"`
+	FollowsGap bool      `protobuf:"varint,310,opt,name=follows_gap,json=followsGap,proto3" json:"follows_gap,omitempty"`
+	Ordinal    uint64    `protobuf:"varint,49,opt,name=ordinal,proto3" json:"ordinal,omitempty"` // numbers the splits of a source from 1, in the order of their discovery
+	Copy       TableCopy `protobuf:"varint,480,opt,name=copy,proto3,enum=sabot.checkpoint.v1.TableCopy" json:"copy,omitempty"`
 	// The watermark of the unordered rows that have been read. It applies when they end.
 	DeferredUs *int64             `protobuf:"varint,670,opt,name=deferred_us,json=deferredUs,proto3,oneof" json:"deferred_us,omitempty"`
 	Ahead      *PendingWatermarks `protobuf:"bytes,671,opt,name=ahead,proto3" json:"ahead,omitempty"` // unset: no row is ahead of the clock
@@ -4660,6 +4669,13 @@ func (x *Split) GetWarning() string {
 		return x.Warning
 	}
 	return ""
+}
+
+func (x *Split) GetFollowsGap() bool {
+	if x != nil {
+		return x.FollowsGap
+	}
+	return false
 }
 
 func (x *Split) GetOrdinal() uint64 {
@@ -10158,7 +10174,7 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\x06Object\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x12\n" +
 	"\x04size\x18\x02 \x01(\x03R\x04size\x12\x16\n" +
-	"\x06inline\x18\x03 \x01(\fR\x06inline\"\x8e\t\n" +
+	"\x06inline\x18\x03 \x01(\fR\x06inline\"\xa3\t\n" +
 	"\x06Source\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06schema\x18\x02 \x01(\fR\x06schema\x122\n" +
@@ -10179,7 +10195,8 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"finishedUs\x12\x12\n" +
 	"\x04idle\x18\x0f \x01(\bR\x04idle\x12\x1a\n" +
 	"\bwarnings\x18- \x03(\tR\bwarnings\x12#\n" +
-	"\rwarning_count\x18. \x01(\x03R\fwarningCount\x12'\n" +
+	"\rwarning_count\x18. \x01(\x03R\fwarningCount\x12\x13\n" +
+	"\x04gaps\x18\xb5\x02 \x01(\x03R\x04gaps\x12'\n" +
 	"\x0fomitted_columns\x18F \x03(\tR\x0eomittedColumns\x12\x1e\n" +
 	"\n" +
 	"sequential\x18/ \x01(\bR\n" +
@@ -10213,7 +10230,7 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\x03ids\x18\x01 \x01(\v2\x1c.sabot.checkpoint.v1.SectionR\x03ids\x12\x12\n" +
 	"\x04gone\x18\x02 \x03(\tR\x04gone\x12\x1f\n" +
 	"\vindex_bytes\x18< \x01(\rR\n" +
-	"indexBytes\"\xc3\x06\n" +
+	"indexBytes\"\xe5\x06\n" +
 	"\x05Split\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x12\x14\n" +
@@ -10238,7 +10255,9 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\aproblem\x18- \x01(\tR\aproblem\x12 \n" +
 	"\vinterrupted\x18. \x01(\bR\vinterrupted\x12\x1a\n" +
 	"\breplaces\x18/ \x01(\tR\breplaces\x12\x18\n" +
-	"\awarning\x180 \x01(\tR\awarning\x12\x18\n" +
+	"\awarning\x180 \x01(\tR\awarning\x12 \n" +
+	"\vfollows_gap\x18\xb6\x02 \x01(\bR\n" +
+	"followsGap\x12\x18\n" +
 	"\aordinal\x181 \x01(\x04R\aordinal\x123\n" +
 	"\x04copy\x18\xe0\x03 \x01(\x0e2\x1e.sabot.checkpoint.v1.TableCopyR\x04copy\x12%\n" +
 	"\vdeferred_us\x18\x9e\x05 \x01(\x03H\x00R\n" +

@@ -117,6 +117,7 @@ func (p *poll) displace(old *entry, by connectors.Split) connectors.Split {
 	case !old.consumed():
 	case !old.finished():
 		s.Warning = old.path() + " was replaced after only a part of it had been read." + effect
+		s.FollowsGap = true
 	case by.Start == "":
 		s.Warning = old.path() + " was replaced after it had been read." + effect
 	}
@@ -209,6 +210,7 @@ func (p *poll) decideMissing(e *entry) error {
 		s.Warning = e.path() + " disappeared before it was read. It is read if it comes back"
 	case p.req.SkipLost:
 		s.Warning = fmt.Sprintf("%s disappeared; its rows after position %q are lost", e.path(), e.Position)
+		s.FollowsGap = true
 	default:
 		return fatal(fmt.Errorf("%s no longer exists, but had not been read to its end: its rows after position %q "+
 			"are lost. Put the file back, or allow the source to lose rows with "+

@@ -264,7 +264,8 @@ func TestRowNumbersOfConcatenatedDocuments(t *testing.T) {
 	}
 }
 
-// Firehose names no format, and puts nothing between documents. Hadoop marks folders with empty objects.
+// Firehose names no format, and puts nothing between documents. Hadoop marks folders with empty
+// objects.
 func TestObjectsOfFirehose(t *testing.T) {
 	query := objectServer(t, map[string]string{
 		"in/2026_$folder$":    "",

@@ -18,7 +18,8 @@ import (
 	"github.com/sabot-stream/sabot/connectors/iceberg/internal/lake"
 )
 
-// appendWithArrow commits rows, given as a JSON array, in a file that Sabot's writer has not produced.
+// appendWithArrow commits rows, given as a JSON array, in a file that Sabot's writer has not
+// produced.
 func appendWithArrow(t *testing.T, at Table, handle *lake.Table, rows string) {
 	t.Helper()
 	columns, err := table.SchemaToArrowSchema(handle.CurrentSchema(), nil, true, false)

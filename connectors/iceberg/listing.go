@@ -131,8 +131,8 @@ type listing struct {
 	cursor  lake.Mark
 	files   int
 	bytes   int64
-	changes bool // the snapshot of the cursor changes rows
-	warning string
+	changes bool   // the snapshot of the cursor changes rows
+	warning string // says which snapshots are skipped
 }
 
 // add counts the data files among some files. A format that cannot be read thus fails at the start of a job.
@@ -233,7 +233,7 @@ func (l listing) appendSplits(splits []connectors.Split, version string) []conne
 		}
 		add(connectors.Split{After: earlier}, changeFormat, l.cursor.ID)
 	}
-	add(connectors.Split{Ended: true, Warning: l.warning}, cursorFormat,
+	add(connectors.Split{Ended: true, Warning: l.warning, FollowsGap: l.warning != ""}, cursorFormat,
 		l.cursor.ID, l.cursor.Sequence, l.cursor.Millis, l.cursor.Records)
 	return splits
 }

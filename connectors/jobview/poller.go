@@ -112,6 +112,7 @@ func (p *poller) poll(ctx context.Context) error {
 		p.follower.SetMaxRows(p.pace.Limit(p.maxRows))
 		step, err := p.follower.Next(ctx)
 		if err != nil {
+			p.reportFailedViews(ctx)
 			return err
 		}
 		if step == nil {
@@ -188,6 +189,29 @@ func (p *poller) omitted(table int) view.Omitted {
 		omitted.Reason = "already missing from " + t.subject()
 	}
 	return omitted
+}
+
+// reportFailedViews warns the readers of this job if the producer has set a view aside. No table
+// advances until that view is built again.
+func (p *poller) reportFailedViews(ctx context.Context) {
+	hasFailed, isReported := false, true
+	for _, t := range p.tables {
+		if t.at.Open || t.at.Whole == 0 {
+			return // Readers see nothing new before the follower has a whole checkpoint.
+		}
+		v, err := p.follower.View().Find(t.source.View)
+		hasFailed = hasFailed || (err == nil && v.Failure != "")
+		isReported = isReported && t.at.Omitted.Uncertain
+	}
+	if !hasFailed || isReported {
+		return
+	}
+	chunks := make([]connectors.Chunk, len(p.tables))
+	for i, t := range p.tables {
+		t.at.Omitted.Uncertain = true
+		chunks[i] = connectors.Chunk{After: t.at.encode(), Omitted: new(t.at.Omitted)}
+	}
+	p.out.send(ctx, event{chunks: chunks})
 }
 
 // finish sends an event without rows if the positions do not yet say that the follower has caught

@@ -204,6 +204,7 @@ func (f *feed) chunks() []connectors.Chunk {
 	chunks := make([]connectors.Chunk, len(f.tables))
 	for i, t := range f.tables {
 		c := t.chunk()
+		c.FollowsGap, t.skipsGap = t.skipsGap, false
 		c.After, c.State = joinPosition(log, t.columnsJSON, t.at), t.State.Seal()
 		c.Unordered, c.Done = t.at.Phase != complete, t.done()
 		if t.NeedsTimes {

@@ -126,6 +126,7 @@ func (f *feed) lose(kind connectors.ChangeKind, subject, detail string) error {
 		switch {
 		case t.acceptsLosses():
 			t.at.Step = 0
+			t.skipsGap = true
 		case t.keepsTable() && (t.SkipLost || t.at.Phase != complete):
 			f.copyAgain(t, detail)
 		default:

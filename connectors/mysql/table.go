@@ -27,6 +27,7 @@ type table struct {
 	columnsJSON string
 	step        int64 // changes to the table in the current transaction, skipped or not
 	stale       bool  // the catalog may have changed since it was read
+	skipsGap    bool  // for Chunk.FollowsGap of the next chunk
 
 	// The writers of the relation begin with the columns of Schema, apart from connectors.RowID.
 	relation

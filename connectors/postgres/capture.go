@@ -30,6 +30,7 @@ type capture struct {
 	identity  connectors.Identity // of Described, for the table of a mirror
 	due       bool                // this session copies the table
 	postponed postponement
+	skipsGap  bool // for Chunk.FollowsGap of the next chunk
 
 	numbered *arrow.Schema  // the job's schema, if that has connectors.RowID; Schema then lacks it
 	ledger   *ledger.Ledger // may be nil
@@ -352,6 +353,7 @@ func (t *capture) chunk(ctx context.Context, shared string) (connectors.Chunk, e
 		c = t.takeRows()
 	}
 	t.block = block{}
+	c.FollowsGap, t.skipsGap = t.skipsGap, false
 	err := t.track(ctx, &c)
 	c.After, c.Unordered, c.Done = t.encoder.encode(&t.at, shared), t.at.Copying, t.done()
 	return c, err

@@ -134,6 +134,7 @@ func (f *feed) skipGap(ctx context.Context, kind connectors.ChangeKind, why stri
 			f.log.Warn("taking a new snapshot", "table", t.source.Table, "reason", why)
 		default:
 			f.log.Warn("changes are lost", "table", t.source.Table, "reason", why)
+			t.skipsGap = true
 		}
 		t.at = position{Copying: true, Truncate: t.source.mirrors(), Resync: true}
 	}

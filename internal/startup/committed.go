@@ -118,6 +118,8 @@ func storedSplits(splits []connectors.Split) (out []*pb.Split) {
 			Problem:  s.Problem,
 			Replaces: string(s.Replaces),
 			Warning:  s.Warning,
+
+			FollowsGap: s.FollowsGap,
 		}
 		for _, id := range s.After {
 			x.After = append(x.After, string(id))

@@ -199,7 +199,8 @@ func (c Containment) hasRepeatableInput(n *plan.Node, failed []*plan.Node) bool 
 	return !mayExpire
 }
 
-// storedInputs returns the nodes whose rows a later build of a result could scan in views that stay.
+// storedInputs returns the nodes whose rows a later build of a result could scan in views that
+// stay.
 func (c Containment) storedInputs(n *plan.Node, failed []*plan.Node) map[*plan.Node]bool {
 	isStored := map[*plan.Node]bool{}
 	if q := c.queryOf(n); q != nil && !q.UsesEventTime { // stored rows have no event time

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/internal/clientview"
@@ -327,4 +328,28 @@ func TestLastRowsOfAFailedViewKeepTheirOmissions(t *testing.T) {
 	c.says("create materialized view shop.b as select 1 / (cents - 10) from a", "omits 1 row")
 	c.says("create or replace materialized view shop.a as select who from orders", "shop.b is set aside")
 	c.says("reset max_staleness; table shop.b", "has failed", "omits 1 row")
+}
+
+func TestFollowersOfAFailedViewWarnTheirReaders(t *testing.T) {
+	tier.Integration(t)
+	s := startShop(t, takesViews)
+	c := s.connect()
+	c.do("create materialized view shop.a as select cents from orders")
+	c.do("create materialized view shop.b with (history = '1h') as select sum(cents) from a; reset max_staleness")
+	const script = `create table b with (connector = 'view', job = 'shop', view = 'b', poll = '10ms');
+		create materialized view v as table b`
+	done := make(chan struct{})
+	t.Cleanup(func() { <-done })
+	go func() {
+		defer close(done)
+		o := run.Options{Store: s.store.Bucket, Lanes: 1, Checkpoint: 10 * time.Millisecond}
+		if _, err := run.Run(t.Context(), sqljob.Parse("f.sql", script, nil), o); t.Context().Err() == nil {
+			t.Errorf("the follower has ended with %v", err)
+		}
+	}()
+	s.await("the follower has the rows", func() bool { return c.try("table f.v") == "60" })
+	c.says("create or replace materialized view shop.a as select who from orders", "shop.b is set aside")
+	s.await("its readers are warned", func() bool { return strings.Contains(c.try("table f.v"), "may omit rows") })
+	c.try("create or replace materialized view shop.a as select cents from orders")
+	s.await("the warning ends", func() bool { return c.try("table f.v") == "60" })
 }

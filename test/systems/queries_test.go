@@ -156,7 +156,8 @@ func TestKafkaIsReadOnceAndAfterFiles(t *testing.T) {
 	}
 }
 
-// If these values were treated as text, each refused expression would differ from PostgreSQL's answer.
+// If these values were treated as text, each refused expression would differ from PostgreSQL's
+// answer.
 func TestOpaqueValuesAreNotText(t *testing.T) {
 	db := servertest.StartPostgres(t).Database(t)
 	db.Exec(`create extension hstore; create extension ltree; create type pair as (x int, y int);

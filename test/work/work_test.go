@@ -82,7 +82,8 @@ func (w workload) count(t *testing.T) (c counts) {
 	t.Chdir(t.TempDir())
 	synctest.Test(t, func(t *testing.T) {
 		bucket := fault.Wrap(mem.New(), nil)
-		// This rate allows full batches. It is not round, so that no read coincides with a checkpoint.
+		// This rate allows full batches. It is not round, so that no read coincides with a
+		// checkpoint.
 		o := run.Options{Store: bucket, Lanes: 1, Rate: 820_003, CacheSize: -1, FailOnBadRecord: true}
 		w.run(t, o, func(part func()) { c = countDuring(bucket, part) })
 	})

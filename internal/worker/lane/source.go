@@ -139,6 +139,10 @@ func (l *sourceLane) consume(s *activeSplit, chunk connectors.Chunk) error {
 		}
 	}
 	s.in.counts.dead += int64(len(chunk.Bad))
+	if chunk.FollowsGap {
+		s.in.counts.gaps++
+		l.dirty.Store(true)
+	}
 	l.unknown(s.in, chunk.Unknown)
 	l.removed(s.in, chunk.Removed)
 	n := recordsIn(chunk)
