@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"os"
 	"regexp"
 	"slices"
 	"strings"
@@ -100,16 +101,28 @@ func redactSpellings(text string, secrets []spelling) string {
 var longValue = regexp.MustCompile(`^"(?:[^\\]|\\.){40,}"$`)
 
 // RedactReason is like RedactValues, for a message about a row. An expression may have joined a
-// secret to the value that the message quotes, and a secret that is cut short no longer matches. So if
-// the process has expanded any variable, long values are removed too.
+// secret to the value that the message quotes, so that it is cut short or no longer a whole word. If
+// the process has expanded any variable, values that are long or embed one are therefore removed too.
 func RedactReason(text string) string {
-	for range expandedVariables.Range {
+	for name := range expandedVariables.Range {
+		variable := os.Getenv(name.(string))
 		text = quoted.ReplaceAllStringFunc(text, func(value string) string {
-			return longValue.ReplaceAllLiteralString(value, `"`+redacted+`"`)
+			if longValue.MatchString(value) || embedsWord(value, variable) {
+				return `"` + redacted + `"`
+			}
+			return value
 		})
-		break
 	}
 	return RedactValues(text)
+}
+
+// embedsWord reports whether RedactValues would leave a secret in a value, as part of a longer word.
+func embedsWord(value, secret string) bool {
+	if len(secret) < minRedacted || !isWord(secret) {
+		return false
+	}
+	remaining := redactSpellings(value, []spelling{{text: secret}})
+	return strings.Contains(lowerASCII(remaining), lowerASCII(secret))
 }
 
 // lowerASCII keeps the offsets of all characters, unlike strings.ToLower.

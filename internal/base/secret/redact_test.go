@@ -82,3 +82,17 @@ func TestRedactAttr(t *testing.T) {
 		t.Errorf("the log has %s, want %s", &out, want)
 	}
 }
+
+func TestReasonHidesAnEmbeddedSecret(t *testing.T) {
+	t.Setenv("TEST_SALT", "pepperpepper")
+	LookupEnv("TEST_SALT")
+	for text, want := range map[string]string{
+		`"ZZPepperPepper" is invalid`: `"[redacted]" is invalid`,
+		`"pepperpepper" is invalid`:   `"${TEST_SALT}" is invalid`,
+		`"pepper" is invalid`:         `"pepper" is invalid`,
+	} {
+		if got := RedactReason(text); got != want {
+			t.Errorf("RedactReason(%s) = %s, want %s", text, got, want)
+		}
+	}
+}
