@@ -158,6 +158,11 @@ func (f Flags) checkRebuild(p *plan.Plan, last *pb.Manifest) error {
 		if !checkpoint.IsDeclined(r) {
 			views = append(views, r.Name)
 		}
+		// The request of a client has been checked already.
+		if r.Failure.LosesInput && slices.Contains(f.Rebuild, r.Name) && !f.AllowStateLoss && f.clients.applied == nil {
+			return base.WithKind(base.Invalid, fmt.Errorf("--rebuild %s: input of the view's earlier rows may have "+
+				"expired; to build it from the input that remains, add --allow-state-loss", r.Name))
+		}
 	}
 	for _, name := range f.Rebuild {
 		if !slices.Contains(views, name) {

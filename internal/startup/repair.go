@@ -58,7 +58,7 @@ func CheckRepair(r repair.Request, last *pb.Manifest) error {
 	if err != nil {
 		return err
 	}
-	if err := (Flags{Rebuild: r.Rebuild}).checkRebuild(committed, last); err != nil {
+	if err := (Flags{Rebuild: r.Rebuild, AllowStateLoss: r.AllowStateLoss}).checkRebuild(committed, last); err != nil {
 		return err
 	}
 	names, err := resolveResnapshots(r.Resnapshot, committed, last)

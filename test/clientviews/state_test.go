@@ -109,3 +109,21 @@ func TestSavepointKeepsTheStateOfAFailedView(t *testing.T) {
 		t.Errorf("the job has the savepoints %v, want only the restored one", left)
 	}
 }
+
+func TestRebuildFromExpiredInputNeedsConsent(t *testing.T) {
+	tier.Integration(t)
+	s := newShop(t, takesViews+ownView)
+	c := s.connectWhileStopped()
+	c.createOverExpiredClicks("select count(*) from clicks")
+	badFile := s.write("clicks", strings.Repeat("not JSON\n", 2000))
+	_ = s.runOnce(nil) // it reports the failed view
+	s.must(os.Remove(badFile))
+	s.write("clicks", `{"page": "home"}`)
+
+	err := s.runOnce(func(o *run.Options) { o.Rebuild = []string{"n"} })
+	if err == nil || !strings.Contains(err.Error(), "add --allow-state-loss") {
+		t.Fatalf("the rebuild has ended with %v, want a refusal", err)
+	}
+	s.must(s.runOnce(func(o *run.Options) { o.Rebuild, o.AllowStateLoss = []string{"n"}, true }))
+	c.want("table shop.n", "2")
+}
