@@ -15,10 +15,11 @@ import (
 // notePartial reports aggregate k of a node of the merged plan, which lacks the earlier rows of s.
 func (r *reporter) notePartial(n, s *plan.Node, k int) {
 	a := n.Aggs()[k]
+	then, now := r.emitted.stored, r.emitted.merged
 	groups := r.plan.tables[n.Name][0]
 	hasGroups := r.storedRows[groups.Name] > 0
 	if i := slices.Index(plan.StateNames(s.Aggs()), n.StateOf(k)); i >= 0 {
-		isNewlyUsed := !r.plan.onlyShows(n, a.Name, nil) && r.stored.onlyShows(s, s.Aggs()[i].Name, nil)
+		isNewlyUsed := !now.onlyShows(n, a.Name, nil) && then.onlyShows(s, s.Aggs()[i].Name, nil)
 		if hasGroups && a.NullIfPartial && isNewlyUsed {
 			r.note(n, r.partOf(a), Dropped, "a filter or another column now uses it, but it is null in any window that "+
 				"has been open since before it was added")
@@ -31,7 +32,7 @@ func (r *reporter) notePartial(n, s *plan.Node, k int) {
 	case !a.NullIfPartial:
 		r.note(n, r.partOf(a), Dropped, "it counts rows from %s on, so existing %s lack their earlier rows for good",
 			r.since(), groups.Label)
-	case !r.plan.onlyShows(n, a.Name, r.hadColumn):
+	case !now.onlyShows(n, a.Name, r.hadColumn):
 		r.note(n, r.partOf(a), Dropped, "a filter or another column uses it, but it is null in the windows that are open")
 	default:
 		r.note(n, r.partOf(a), New, "it is null in the windows that are open")
@@ -46,20 +47,20 @@ func (r *reporter) hadColumn(sink *plan.Node, column string) bool {
 
 // onlyShows reports whether a null in a column of n has no other effect than nulls in some columns
 // of sinks. isRequired excludes columns from these, and may be nil.
-func (g *graph) onlyShows(n *plan.Node, column string, isRequired func(sink *plan.Node, column string) bool) bool {
+func (d *digester) onlyShows(n *plan.Node, column string, isRequired func(sink *plan.Node, column string) bool) bool {
 	if n.ColumnIndex(column) < 0 { // nothing reads it
 		return true
 	}
-	for _, x := range g.consumers[n.ID] {
+	for _, x := range d.consumers[n.ID] {
 		if x.Sink != nil && isRequired != nil && isRequired(x, column) {
 			return false
 		}
-		copies, ok := copiesOf(x, column)
+		copies, ok := d.copiesOf(x, column)
 		if !ok {
 			return false
 		}
 		for _, name := range copies {
-			if !g.onlyShows(x, name, isRequired) {
+			if !d.onlyShows(x, name, isRequired) {
 				return false
 			}
 		}
@@ -69,7 +70,7 @@ func (g *graph) onlyShows(n *plan.Node, column string, isRequired func(sink *pla
 
 // copiesOf returns the names under which a node passes on a column of its input. It reports false
 // unless the node is known to make no other use of the column.
-func copiesOf(n *plan.Node, column string) (names []string, ok bool) {
+func (d *digester) copiesOf(n *plan.Node, column string) (names []string, ok bool) {
 	switch n.Kind {
 	case plan.KindSink, plan.KindSinkNow, plan.KindLateRows:
 		return nil, true
@@ -84,7 +85,7 @@ func copiesOf(n *plan.Node, column string) (names []string, ok bool) {
 	case plan.KindRetime:
 		return []string{column}, n.Retime.Column != column
 	case plan.KindFunc:
-		return []string{column}, n.Func.Columns != nil && !slices.Contains(n.Func.Columns, column)
+		return []string{column}, !slices.Contains(d.functions[n].reads, column)
 	case plan.KindProject, plan.KindLookup, plan.KindJoin:
 		return selectedCopies(n, column)
 	}
