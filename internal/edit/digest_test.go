@@ -164,8 +164,8 @@ func fill(v reflect.Value, enclosing map[reflect.Type]bool) {
 	}
 }
 
-// leavesOf returns the values in one field of a node, or in all if field is empty, by paths such as
-// Join.Within.Lower. An expression is a leaf, except for the filter, which stands for all others.
+// leavesOf returns the values in one field of a node, or in all if field is empty, by their paths.
+// An expression is a leaf, except for the filter, which stands for all others.
 func leavesOf(n *plan.Node, field string) map[string]reflect.Value {
 	leaves := map[string]reflect.Value{}
 	var visit func(path string, v reflect.Value)

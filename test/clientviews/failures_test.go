@@ -343,7 +343,8 @@ func TestFollowersOfAFailedViewWarnTheirReaders(t *testing.T) {
 	go func() {
 		defer close(done)
 		o := run.Options{Store: s.store.Bucket, Lanes: 1, Checkpoint: 10 * time.Millisecond}
-		if _, err := run.Run(t.Context(), sqljob.Parse("f.sql", script, nil), o); t.Context().Err() == nil {
+		_, err := run.Run(t.Context(), sqljob.Parse("f.sql", script, nil), o)
+		if t.Context().Err() == nil {
 			t.Errorf("the follower has ended with %v", err)
 		}
 	}()

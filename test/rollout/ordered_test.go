@@ -57,7 +57,7 @@ func TestDistinctIntegersSurviveEdits(t *testing.T) {
 	r.run("k,-1,0,1", "k,1,0,1", "k,2,0,1", "k,700,0,1")
 	r.expect("out", "k,4+")
 	r.edit("{a:", "{b: count(distinct n) filter (where m > 0), a:")
-	r.run("k,-1,1,2", "k,3,1,2", "k,700,0,2")
+	r.runWithConsent("k,-1,1,2", "k,3,1,2", "k,700,0,2")
 	r.expect("out", "k,0,4- k,2,5+")
 	r.edit("int32", "int64")
 	r.run("k,-1,1,3", "k,2,1,3", "k,1,0,3")
@@ -73,6 +73,6 @@ func TestDistinctNumericsSurviveEdits(t *testing.T) {
 	r.run("k,1.5,1,1", "k,2,0,1")
 	r.expect("out", "k,3.5,1+")
 	r.edit("{a:", "{c: count(distinct n), a:")
-	r.run("k,1.5,1,2", "k,4,1,2")
+	r.runWithConsent("k,1.5,1,2", "k,4,1,2")
 	r.expect("out", "k,0,3.5,1- k,2,7.5,2+")
 }

@@ -82,6 +82,17 @@ func (r *rig) run(rows ...string) run.Result {
 	return res
 }
 
+// runWithConsent is like run, after an edit that must ask for --allow-state-loss.
+func (r *rig) runWithConsent(rows ...string) {
+	r.Helper()
+	r.add("in", rows...)
+	if _, err := r.start(run.Options{}); err == nil || !strings.Contains(err.Error(), "--allow-state-loss") {
+		r.Fatalf("the edit has ended with %v, want a refusal", err)
+	}
+	_, err := r.start(run.Options{AllowStateLoss: true})
+	r.must(err)
+}
+
 func (r *rig) drain() {
 	r.Helper()
 	_, err := r.start(run.Options{Drain: true})

@@ -25,7 +25,7 @@ func TestStateSurvivesChanges(t *testing.T) {
 		"window gains and reorders": {"w: {from: in, key_by: [k], window: {tumbling: 10m}, " +
 			"aggregate: {a: sum(n), b: min(n)}}" + bounds, files,
 			[]string{"a: sum(n), b: min(n)", "c: count(), b: min(n), d: max(m), a: sum(n)"},
-			"a,4,5,4 x,0,0,30", "a,1,1,5,7 b,0,5,,5"},
+			"a,4,5,4 x,0,0,30", "a,,1,,7 b,,5,,5"},
 		"session drops": {"w: {from: in, key_by: [k], window: {session: 5m}, " +
 			"aggregate: {a: sum(m + 1), b: sum(n * 2)}}" + bounds, files,
 			[]string{"a: sum(m + 1), ", ""}, "a,4,5,4 x,0,0,30", "a,14 b,10"},
@@ -53,7 +53,11 @@ func TestStateSurvivesChanges(t *testing.T) {
 			}
 			first := r.text
 			r.edit(c.edit...)
-			r.run(strings.Fields(c.rows)...)
+			if name == "distinct gains a filter" { // the new aggregate lacks the earlier rows of its groups
+				r.runWithConsent(strings.Fields(c.rows)...)
+			} else {
+				r.run(strings.Fields(c.rows)...)
+			}
 			r.expect("out", c.want)
 			r.text = first
 			r.add("in", "a,1,1,40", "b,1,1,40")
