@@ -251,7 +251,8 @@ func (f *fetcher) outOfRange(ctx context.Context, p *partition, offset int64) {
 	defer f.mu.Unlock()
 	switch {
 	case offset < start.Offset:
-		p.fail(&connectors.Lost{After: position(offset, p.epoch), Next: position(start.Offset, -1), Rows: start.Offset - offset})
+		next := cursor{offset: start.Offset, epoch: -1, backlogEnd: p.backlogEnd}
+		p.fail(&connectors.Lost{After: position(offset, p.epoch), Next: next.position(), Rows: start.Offset - offset})
 	case offset > end.Offset:
 		p.fail(p.diverged(end.Offset, fmt.Sprintf("the job has read up to offset %d, but it ends at %d", offset, end.Offset)))
 	default:

@@ -75,6 +75,8 @@ type partition struct {
 	number   int32
 	skipLost bool // as in connectors.OpenRequest
 
+	backlogEnd int64 // as in the cursor at which it was opened; constant
+
 	leader      int32 // broker id, or -1 if unknown
 	leaderEpoch int32
 

@@ -26,9 +26,11 @@ func recreated(topic string) error {
 // diverged returns the error for a partition that has lost records after the job read them. Reading
 // can resume at an offset.
 func (p *partition) diverged(resume int64, evidence string) error {
+	// The backlog is gone from that offset on, and the new log may never grow to its former end.
+	next := cursor{offset: resume, epoch: -1, backlogEnd: min(p.backlogEnd, resume)}
 	return &divergence{
 		error: connectors.Changed(connectors.Diverged, "the partition", evidence),
-		gap:   &connectors.Lost{After: position(p.next, p.epoch), Next: position(resume, -1), Rows: -1},
+		gap:   &connectors.Lost{After: position(p.next, p.epoch), Next: next.position(), Rows: -1},
 	}
 }
 

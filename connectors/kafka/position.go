@@ -11,13 +11,15 @@ import (
 
 // cursor is a decoded position. Its text is OFFSET/EPOCH, followed by the parts that are set:
 //
-//	1200/7/3@1199:1740830400000:5be0cd19#9f3c01aa
+//	1200/7/3@1199:1740830400000:5be0cd19#9f3c01aa<1500
 type cursor struct {
 	offset int64   // of the next record
 	epoch  int32   // leader epoch of the previous record; -1: unknown
 	taken  int     // rows and dead letters already read from the next record
 	last   witness // the last record read
 	layout layout  // of the source when the split was listed; 0: unknown
+
+	backlogEnd int64 // see hiddenBacklogs; 0: there is none, or the reader has reached it
 }
 
 // position encodes the next offset and the previous record's leader epoch, or -1 if unknown.
@@ -36,6 +38,9 @@ func (c cursor) position() connectors.Position {
 	if c.layout != 0 {
 		text = fmt.Appendf(text, "#%x", c.layout)
 	}
+	if c.backlogEnd > 0 {
+		text = fmt.Appendf(text, "<%d", c.backlogEnd)
+	}
 	return connectors.Position(text)
 }
 
@@ -44,7 +49,8 @@ func parsePosition(at connectors.Position) (c cursor, err error) {
 	if at == "" {
 		return cursor{epoch: -1}, nil
 	}
-	text, layout, hasLayout := strings.Cut(string(at), "#")
+	text, backlogEnd, hasBacklogEnd := strings.Cut(string(at), "<")
+	text, layout, hasLayout := strings.Cut(text, "#")
 	text, last, hasLast := strings.Cut(text, "@")
 	if strings.Count(text, "/") == 1 {
 		text += "/0"
@@ -55,6 +61,9 @@ func parsePosition(at connectors.Position) (c cursor, err error) {
 	}
 	if err == nil && hasLayout {
 		_, err = fmt.Sscanf(layout, "%x\n", &c.layout)
+	}
+	if err == nil && hasBacklogEnd {
+		_, err = fmt.Sscanf(backlogEnd, "%d\n", &c.backlogEnd)
 	}
 	if err != nil || c.offset < 0 {
 		return c, sabot.WithKind(sabot.Corrupt, fmt.Errorf("invalid position %q of a Kafka partition", at))

@@ -9,4 +9,8 @@ func TestRecordedPosition(t *testing.T) {
 	if got, err := parsePosition("1200/7/3@1199:1740830400000:5be0cd19#9f3c01aa"); err != nil || got != want {
 		t.Errorf("the position is read as %+v, with the error %v", got, err)
 	}
+	want = cursor{offset: 1200, epoch: -1, layout: 0x9f3c01aa, backlogEnd: 1500}
+	if got, err := parsePosition("1200/-1#9f3c01aa<1500"); err != nil || got != want {
+		t.Errorf("the position in a backlog is read as %+v, with the error %v", got, err)
+	}
 }

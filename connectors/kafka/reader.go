@@ -96,7 +96,13 @@ func (r *reader) Read(ctx context.Context) (connectors.Chunk, error) {
 	// The position advances even without rows, for example past transaction markers.
 	r.updateWitness()
 	offset := r.offset.Load()
-	chunk.After = cursor{offset, r.epoch, r.taken, r.last, r.fetcher.noteRead(r.partition, offset, r.last)}.position()
+	after := cursor{offset: offset, epoch: r.epoch, taken: r.taken, last: r.last}
+	after.layout = r.fetcher.noteRead(r.partition, offset, r.last)
+	if offset < r.partition.backlogEnd {
+		after.backlogEnd = r.partition.backlogEnd
+		chunk.Unordered = true
+	}
+	chunk.After = after.position()
 	chunk.Schemas = append(r.valueSchemas.Take(), r.keySchemas.Take()...)
 	chunk.Removed = formats.TakeRemoved(r.decode.value)
 	chunk.Unknown = formats.TakeUnknown(r.decode.value)

@@ -186,10 +186,15 @@ func (s Source) Describe(ctx context.Context, req connectors.DescribeRequest) (
 	if err != nil {
 		return nil, nil, startupError(fmt.Errorf("look up the start offsets: %w", err))
 	}
+	ends, err := s.hiddenBacklogs(ctx, kadm.NewClient(client), topics.Names())
+	if err != nil {
+		return nil, nil, startupError(fmt.Errorf("look up the end offsets: %w", err))
+	}
 	for i := range splits {
 		topic, number, _ := partitionOf(splits[i].ID)
 		at, _ := starts.Lookup(topic, number)
-		splits[i].Start = cursor{offset: at.Offset, epoch: -1, layout: partitions}.position()
+		start := cursor{offset: at.Offset, epoch: -1, layout: partitions, backlogEnd: ends[address{topic, number}]}
+		splits[i].Start = start.position()
 	}
 	if s.readsChanges() {
 		warnOfLateStart(req.Env, splits)
@@ -414,7 +419,8 @@ func (s Source) Open(ctx context.Context, req connectors.OpenRequest) (connector
 		gated:  req.EventTime && s.DiscoverEvery >= 0,
 		layout: at.layout,
 
-		skipLost: req.SkipLost,
+		skipLost:   req.SkipLost,
+		backlogEnd: at.backlogEnd,
 	}
 	f.add(r.partition, t)
 	return r, nil

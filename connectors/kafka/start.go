@@ -75,3 +75,30 @@ func (s Start) resolve(ctx context.Context, admin *kadm.Client, committed bool, 
 	}
 	return found, invalid(problems)
 }
+
+// hiddenBacklogs returns the high watermark of each partition in which an open transaction hides
+// records from the source.
+//
+// These records must not be late, but a probe ends before them. So the position stores the high
+// watermark of the first start, and chunks are unordered until the reader gets there. The bound
+// never moves, or a producer that always has a transaction open would keep windows from closing.
+func (s Source) hiddenBacklogs(ctx context.Context, admin *kadm.Client, topics []string) (map[address]int64, error) {
+	if s.Uncommitted {
+		return nil, nil
+	}
+	highWatermarks, err := listed(admin.ListEndOffsets(ctx, topics...))
+	if err != nil {
+		return nil, err
+	}
+	stableOffsets, err := listed(admin.ListCommittedOffsets(ctx, topics...))
+	if err != nil {
+		return nil, err
+	}
+	ends := map[address]int64{}
+	highWatermarks.Each(func(high kadm.ListedOffset) {
+		if stable, _ := stableOffsets.Lookup(high.Topic, high.Partition); stable.Offset < high.Offset {
+			ends[address{high.Topic, high.Partition}] = high.Offset
+		}
+	})
+	return ends, nil
+}

@@ -13,6 +13,7 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/testutil/runtest"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/objstore/file"
 	"github.com/sabot-stream/sabot/run"
 	"github.com/sabot-stream/sabot/sql"
@@ -23,6 +24,7 @@ import (
 type topicJob struct {
 	*runtest.Workspace
 	client *kgo.Client
+	broker *kfake.Cluster
 }
 
 func newTopicJob(t *testing.T, text string) topicJob {
@@ -35,7 +37,7 @@ func newTopicJob(t *testing.T, text string) topicJob {
 	w.Check(err)
 	t.Cleanup(client.Close)
 	w.Edit("TOPIC", "connector = 'kafka', topic = 'events', brokers = '"+broker.ListenAddrs()[0]+"'")
-	return topicJob{w, client}
+	return topicJob{w, client, broker}
 }
 
 func (j topicJob) produce(records ...*kgo.Record) {
@@ -107,6 +109,79 @@ func TestABacklogOutlastsARestart(t *testing.T) {
 	_, err = run.Run(t.Context(), job(), run.Options{Store: bucket, UntilIdle: true, Log: c.Opt.Log})
 	j.Check(err)
 	j.want("select sum(n) from meters.v", "200000")
+}
+
+// begin opens a transaction with one record in partition 0, and returns the function that ends it.
+func (j topicJob) begin(id string) (end func(kgo.TransactionEndTry)) {
+	client, err := kgo.NewClient(kgo.SeedBrokers(j.broker.ListenAddrs()...), kgo.TransactionalID(id),
+		kgo.TransactionTimeout(2*tier.Timeout), kgo.RecordPartitioner(kgo.ManualPartitioner()))
+	j.Check(err)
+	j.Cleanup(client.Close)
+	j.Check(client.BeginTransaction())
+	record := &kgo.Record{Topic: "events", Timestamp: atMinute(0), Value: []byte(`{"n": 1}`)}
+	j.Check(client.ProduceSync(j.Context(), record).FirstErr())
+	return func(how kgo.TransactionEndTry) { j.Check(client.EndTransaction(j.Context(), how)) }
+}
+
+func TestABacklogContinuesBehindAnOpenTransaction(t *testing.T) {
+	for _, c := range []struct {
+		name           string
+		before, behind int // devices
+		end            kgo.TransactionEndTry
+		want           string
+	}{
+		{"committed", 2, 4, kgo.TryCommit, "601"},
+		{"aborted", 2, 4, kgo.TryAbort, "600"},
+		{"at the beginning", 0, 4, kgo.TryCommit, "401"},
+		{"aborted at the end", 2, 0, kgo.TryAbort, "200"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			t.Parallel()
+			j := newTopicJob(t, timedTopic+closedWindows("v", 10))
+			j.loadDevices(c.before)
+			end := j.begin("first")
+			j.loadDevices(c.behind)
+			for range 2 { // The second run reads nothing.
+				j.Expect("run --until-idle", 0)
+				j.want("select count(*) from j.v", "0")
+			}
+
+			j.begin("later") // It stays open, and must not delay the windows.
+			end(c.end)
+			j.Expect("run --until-idle --rate 3000", 0)
+			j.want("select sum(n) from j.v", c.want)
+		})
+	}
+}
+
+func TestAViewIsAddedDuringAnOpenTransaction(t *testing.T) {
+	j := newTopicJob(t, timedTopic+closedWindows("v", 10))
+	j.loadDevices(2)
+	j.Expect("run --until-idle", 0)
+	end := j.begin("open")
+	j.loadDevices(2)
+	j.Text += closedWindows("added", 5)
+	j.Expect("run --until-idle", 0)
+	j.want("select count(*) from j.added", "0")
+
+	end(kgo.TryCommit)
+	j.Expect("run --until-idle", 0)
+	j.want("select sum(n) from j.v", "200")
+	j.want("select sum(n) from j.added", "401")
+}
+
+func TestABacklogOutlastsAGap(t *testing.T) {
+	j := newTopicJob(t, strings.Replace(timedTopic, "TOPIC", "TOPIC, on_loss = 'skip'", 1)+closedWindows("v", 10))
+	j.loadDevices(2)
+	endFirst, endSecond := j.begin("first"), j.begin("second") // at offsets 101 and 102
+	j.loadDevices(2)
+	j.Expect("run --until-idle", 0)
+	endFirst(kgo.TryCommit)
+	j.Check(j.broker.DeleteRecords("events", 0, 102))
+	j.Expect("run --until-idle", 0)
+	endSecond(kgo.TryCommit)
+	j.Expect("run --until-idle", 0)
+	j.want("select sum(n) from j.v", "401")
 }
 
 func TestARecordWithoutATimestamp(t *testing.T) {

@@ -149,6 +149,9 @@ func (l *sourceLane) consume(s *activeSplit, chunk connectors.Chunk) error {
 	// No rows and no new position: the split is empty for now.
 	now := l.clock.Now()
 	if n == 0 && (chunk.After == "" || chunk.After == s.position) {
+		if chunk.Unordered { // After a restart, no other chunk may have said so.
+			s.unordered = !s.in.watermarks.Ordered
+		}
 		if s.drained = s.noteEmpty(now); s.drained {
 			s.shareWatermarks()
 			rose := s.silence.Empty() && s.admitDueTimes(now)

@@ -70,8 +70,8 @@ func (s *activeSplit) follow(twin *activeSplit) error {
 // twin would wait out the idle timeout of a quiet partition, and show fewer closed windows meanwhile.
 func (s *activeSplit) shareWatermarks() {
 	for _, x := range s.twins {
-		if x.inBacklog {
-			continue // Only its probe proves that no stored rows are left.
+		if x.defersWatermark() {
+			continue // Stored rows may follow an empty poll, as they do behind an open transaction.
 		}
 		for _, twin := range s.twins {
 			if x != twin && x.drained && twin.drained && x.in.hasTimesOf(twin.in) && twin.in.high < base.EndOfTime {
