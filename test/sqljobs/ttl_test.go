@@ -226,6 +226,7 @@ func TestPlansWarnOfUnboundedState(t *testing.T) {
 		{ttl + view + "select k, v from e qualify rank() over (partition by k order by v) < 3", 3, "must replace the old one"},
 		{ttl + view + firstOfKey + "; create index on v (v)", 3, "remove the index"},
 		{ttl + "create materialized view v with (history = '1h') as " + sums, 3, "remove the option history"},
+		{"create materialized view v with (history = '-1h') as " + sums, 3, "history cannot be negative"},
 		{"set state_ttl = '1 month';" + view + sums, 3, "a positive interval without months"},
 	} {
 		t.Run(fmt.Sprint(i), func(t *testing.T) {

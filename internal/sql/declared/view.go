@@ -34,10 +34,21 @@ func (e *Emit) Set(value option.Value) { *e = Emit(value.OneOf(string(EmitEarly)
 // OptionsOfView decodes the WITH clause of a view.
 func OptionsOfView(text string, c *parser.CreateView) (v ViewOptions, err error) {
 	o := &Options{Source: text}
-	fields := option.Fields{"history": &v.History, "clock": v.SetClock, "max_depth": v.SetMaxDepth, "emit": v.Emit.Set}
-	fields["state_ttl"] = func(value option.Value) { v.StateTTL = new(StateTTL(value)) }
+	fields := option.Fields{
+		"history":   v.setHistory,
+		"clock":     v.SetClock,
+		"max_depth": v.SetMaxDepth,
+		"emit":      v.Emit.Set,
+		"state_ttl": func(value option.Value) { v.StateTTL = new(StateTTL(value)) },
+	}
 	o.Value("a materialized view", o.Tree(c.Start, c.Options)).Decode(fields)
 	return v, o.Err
+}
+
+func (v *ViewOptions) setHistory(value option.Value) {
+	if v.History = value.Duration(); v.History < 0 {
+		value.Errorf("history cannot be negative: it is how long changes are kept, such as '24h'")
+	}
 }
 
 // SetClock decodes the option clock. It reports errors through the value.
