@@ -16,6 +16,7 @@ import (
 
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/iceberg/internal/lake"
+	"github.com/sabot-stream/sabot/internal/parquet"
 )
 
 // appendWithArrow commits rows, given as a JSON array, in a file that Sabot's writer has not
@@ -45,6 +46,54 @@ func TestImportedTimesInInt96(t *testing.T) {
 	commitFiles(t, handle, describeFile(t, ice.EntryContentData, location, ice.ParquetFile, 3).Build())
 	alter(t, at, setProperty(table.DefaultNameMappingKey, `[{"field-id": 1, "names": ["until"]}]`))
 	expect(t, at, "9999-12-31T00:00:00", "~", "0001-01-01T00:00:00")
+}
+
+// An imported file has no field IDs, so the sink must find its keys through the name mapping.
+func TestUpsertOverAnImportedFile(t *testing.T) {
+	at, handle := newTable(t, "k int64; v int64")
+	columns := schemaOf(t, "v int64; k int64")
+	file, err := os.Create(at.URL + "/imported.parquet")
+	must(t, err)
+	w, err := parquet.NewWriter(file, columns)
+	must(t, err)
+	must(t, errors.Join(w.Write(batchOf(t, columns, "2|1", "1|2")), w.Close(), file.Close()))
+	commitFiles(t, handle, describeFile(t, ice.EntryContentData, file.Name(), ice.ParquetFile, 2).Build())
+	alter(t, at, setProperty(table.DefaultNameMappingKey,
+		`[{"field-id": 1, "names": ["k"]}, {"field-id": 2, "names": ["v"]}]`))
+
+	r := &sinkRun{Sink: &Sink{Table: at, Key: []string{"k"}}, t: t, rows: schemaOf(t, "k int64; v int64")}
+	defer r.Close()
+	must(t, r.start())
+	must(t, r.write("1|5"))
+	expect(t, at, "1|5", "2|1")
+}
+
+// In the write-audit-publish pattern, commits go to a branch, to which main later moves.
+func TestSourcesFollowAFastForward(t *testing.T) {
+	e := newOtherEngine(t)
+	e.merge(nil, nil, []int64{1})
+	published := e.table.CurrentSnapshot().SnapshotID
+	appends := follow(t, Source{Table: e.at}, e.current()[0])
+	changes := newReplica(e, "k")
+	changes.catchUp(allChunks)
+
+	// The engine can commit only to main, so main is reset before the sources look again.
+	e.merge(nil, nil, []int64{2})
+	e.merge(nil, nil, []int64{3})
+	staged := e.table.CurrentSnapshot().SnapshotID
+	branch := table.NewSetSnapshotRefUpdate("staging", staged, table.BranchRef, 0, 0, 0)
+	must(t, e.table.Update(t.Context(), nil, []table.Update{branch}))
+	e.rollBack(published)
+	appends.poll("")
+	changes.expectOps("map[]")
+
+	e.rollBack(staged) // this moves main forward, without a new snapshot
+	appends.poll(strings.Join(e.current()[1:], " "))
+	changes.catchUp(allChunks)
+
+	e.merge(nil, nil, []int64{4})
+	appends.poll(e.current()[3])
+	changes.catchUp(allChunks)
 }
 
 func TestTypesOfFormat3(t *testing.T) {

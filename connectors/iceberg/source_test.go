@@ -154,9 +154,9 @@ func TestSnapshotsWithoutParents(t *testing.T) {
 
 // The files of a table from Hive lack its partition columns.
 func TestPartitionValuesFillMissingColumns(t *testing.T) {
-	schema := schemaOf(t, "k int64; p string; n int32; day date")
-	s := ready(t, &Sink{PartitionBy: []string{"p", "n", "day"}}, schema)
-	publish(t, s, 1, schema, "0|hive|7|2024-02-29")
+	schema := schemaOf(t, "k int64; p string; n int32; day date; fee decimal(5,2)")
+	s := ready(t, &Sink{PartitionBy: []string{"p", "n", "day", "fee"}}, schema)
+	publish(t, s, 1, schema, "0|hive|7|2024-02-29|-1.25")
 	at := load(t, s.Table)
 	files, err := at.Files(t.Context(), 0)
 	must(t, err)
@@ -165,7 +165,7 @@ func TestPartitionValuesFillMissingColumns(t *testing.T) {
 	w := &fileWriter{table: at, schema: columns, tag: lake.Tag(files[0].FilePath())}
 	must(t, errors.Join(w.write(partitionOf(files[0]), batchOf(t, columns, "1"), true), w.flush(t.Context())))
 	must(t, at.Commit(t.Context(), lake.Change{Added: w.done}))
-	want := []string{"0|hive|7|2024-02-29", "1|hive|7|2024-02-29"}
+	want := []string{"0|hive|7|2024-02-29|-1.25", "1|hive|7|2024-02-29|-1.25"}
 	expect(t, s.Table, want...)
 	for n := range uint64(filesPerMerge - 2) { // a compaction follows
 		want = append(want, want[0])
