@@ -2,6 +2,7 @@ package checkpoint
 
 import (
 	"cmp"
+	"encoding/json"
 	"fmt"
 	"hash/crc32"
 	"slices"
@@ -40,6 +41,31 @@ func Excerpt(text string) string {
 		return string(runes[:limit]) + "..."
 	}
 	return string(runes)
+}
+
+const withheldCause = "the cause may reveal a secret, so only the job's operator can see it"
+
+// CauseForReaders returns an error of a job as the readers of its views may see it. If an expression
+// contains a secret, any error may quote a value derived from it, which redaction cannot recognize.
+func CauseForReaders(manifest *pb.Manifest, cause string) string {
+	if cause == "" || len(manifest.GetPlan()) == 0 {
+		return cause
+	}
+	var p struct { // a part of plan.Plan
+		HasSecrets bool `json:"has_secrets"`
+	}
+	if err := json.Unmarshal(manifest.Plan, &p); err != nil || p.HasSecrets {
+		return withheldCause
+	}
+	return cause
+}
+
+// FailureForReaders is CauseForReaders for the error of a failed result.
+func FailureForReaders(manifest *pb.Manifest, f *pb.ResultFailure) string {
+	if f.Cause == pb.Rejection_UNBOUND { // a client's statement is compiled without any secret
+		return f.Error
+	}
+	return CauseForReaders(manifest, f.Error)
 }
 
 // SumFailures returns the sum of the given changes for each hash, in ascending order. It keeps the

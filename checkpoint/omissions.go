@@ -41,6 +41,9 @@ func OmittedFrom(manifest *pb.Manifest, p *plan.Plan, result *plan.Node) (o conn
 	if o.Rows == 0 {
 		o.Reason = ""
 	}
+	if p.HasSecrets && o.Reason != "" {
+		o.Reason = withheldCause
+	}
 	return o, repaired
 }
 

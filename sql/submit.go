@@ -220,7 +220,7 @@ func (w *editWaiter) conclude(job storedJob) error {
 			w.warn(fmt.Sprintf("view %s.%s has been dropped meanwhile", w.edit.job, view))
 		} else if r.Failure != nil && slices.Contains(w.change.Built, view) {
 			return problem(sqlstate.DataException, "view %s.%s has its new definition, but has failed: %s", w.edit.job,
-				view, r.Failure.Error)
+				view, checkpoint.FailureForReaders(job.manifest, r.Failure))
 		} else if built, err := job.commit.Find(view); err == nil && slices.Contains(w.change.Built, view) {
 			w.warnOfOmissions(w.edit.job, built.Name, built.Omitted)
 		}
@@ -230,8 +230,8 @@ func (w *editWaiter) conclude(job storedJob) error {
 		isNew := checkpoint.RecordOfView(w.before.manifest, r.Name).GetFailure() == nil
 		readsChange := slices.ContainsFunc(r.Failure.Views, isTouched)
 		if (isNew && readsChange) || slices.Contains(awaited, r.Name) {
-			w.warn(fmt.Sprintf("view %s.%s is set aside, and keeps its last rows: %s", w.edit.job, r.Name,
-				checkpoint.FailureReason(r)))
+			reason, _, _ := strings.Cut(checkpoint.FailureForReaders(job.manifest, r.Failure), "\n")
+			w.warn(fmt.Sprintf("view %s.%s is set aside, and keeps its last rows: %s", w.edit.job, r.Name, reason))
 		}
 	}
 	for _, s := range w.change.Script {

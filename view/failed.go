@@ -29,7 +29,8 @@ func (v *View) failedViews(s *version) (all []*Materialized, _ error) {
 		if err != nil {
 			return nil, err
 		}
-		m := &Materialized{Name: r.Name, ID: rows.Id, Failure: r.Failure.Error, view: v, snap: s}
+		m := &Materialized{Name: r.Name, ID: rows.Id, view: v, snap: s}
+		m.Failure = checkpoint.FailureForReaders(s.manifest, r.Failure)
 		m.Query, m.Comments = job.Script.QueryOf(r.Name), job.Script.CommentsOn(r.Name)
 		if rows.Stage != nil {
 			m.Earlier = &Earlier{rows.Epoch, time.UnixMicro(rows.CommittedUs), rows.Id != r.Id}

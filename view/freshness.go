@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/control/health"
 	"github.com/sabot-stream/sabot/objstore"
 )
@@ -56,7 +57,7 @@ func (v *View) Freshness(ctx context.Context) (Freshness, error) {
 	if err != nil {
 		return Freshness{}, err
 	}
-	f.State, f.Lag, f.Error = JobState(job.State), job.Lag, errorOf(job.Failure)
+	f.State, f.Lag, f.Error = JobState(job.State), job.Lag, errorOf(s.manifest, job.Failure)
 	return f, nil
 }
 
@@ -82,7 +83,7 @@ func (v *View) Failure(ctx context.Context) (string, error) {
 		return "", nil
 	}
 	report, err := health.Log{Store: v.store}.Report(ctx, s.manifest)
-	return errorOf(report.Failure), err
+	return errorOf(s.manifest, report.Failure), err
 }
 
 // ClockWarning explains how a clock that was ahead affects the job's results, and how to repair
@@ -106,9 +107,9 @@ func (m *Materialized) ClockWarning() string {
 }
 
 // errorOf returns the text of a failure, which may be nil.
-func errorOf(failure *health.Incident) string {
+func errorOf(manifest *pb.Manifest, failure *health.Incident) string {
 	if failure == nil {
 		return ""
 	}
-	return failure.Cause()
+	return checkpoint.CauseForReaders(manifest, failure.Cause())
 }

@@ -25,9 +25,10 @@ import (
 // catalog is the binder.Catalog of one revision.
 type catalog struct {
 	*compiler
-	revision int
-	follows  map[string]int // as in plan.Query
-	inScript bool           // the names are those of a view that is not materialized, which only the script can have
+	revision  int
+	follows   map[string]int // as in plan.Query
+	inScript  bool           // the names are those of a view that is not materialized, which only the script can have
+	columnsOf *tableSource   // the table whose computed columns are being bound, or nil
 }
 
 // client returns the statement of the client that has written the names, if one has.
@@ -48,7 +49,17 @@ func (c catalog) Relation(name []parser.Ident) (binder.Entry, error) {
 	if err := c.checkMayRead(r); err != nil {
 		return binder.Entry{}, err
 	}
-	return c.entryOf(r)
+	if r.isMaterialized() {
+		return c.entryOf(r)
+	}
+	if err := c.checkSecret(r.kind(), r.name, r.secret); err != nil {
+		return binder.Entry{}, err
+	}
+	entry, err := c.entryOf(r)
+	if source := c.sources[entry.Table]; err == nil && source != nil {
+		err = c.checkSecret(r.kind(), r.name, source.secret)
+	}
+	return entry, err
 }
 
 func (c catalog) entryOf(r *relation) (_ binder.Entry, err error) {
@@ -167,7 +178,8 @@ type tableSource struct {
 	reference plan.TableName
 	described *arrow.Schema
 	rows      *declared.Rows
-	isOpen    bool // its declaration lists no columns
+	isOpen    bool   // its declaration lists no columns
+	secret    string // of a function that its computed columns call; see secrets
 
 	text        *source
 	declaration *declared.Table
@@ -245,6 +257,7 @@ func (c catalog) sourceTable(name string, src *source, t *declared.Table, ref pl
 	if s.described, err = c.ColumnsOf(s.node(), plan.Hash(fmt.Sprint(t.Columns))); err != nil {
 		return nil, err
 	}
+	c.columnsOf = s
 	if s.rows, err = declaration.Bind(s.described, binder.Env{Catalog: c, Zone: src.zone}); err != nil {
 		return nil, err
 	}

@@ -151,6 +151,9 @@ func (c *compiler) declareClientView(r *relation, view *parser.CreateView) (err 
 		r.zone = session.Value("timezone")
 	}
 	c.script.types.Resolve(view)
+	if secret := c.script.secrets.find(r.source, view); secret != "" {
+		return deniedSecret("a domain in this query", secret)
+	}
 	r.view = view
 	r.options, err = declared.OptionsOfView(r.text, view)
 	r.emission = emissionOf(r.options.Emit, true, false)

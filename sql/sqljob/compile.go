@@ -100,6 +100,7 @@ func compilerOf(s *Script, x *planner.Compilation) *compiler {
 
 // complete adds the queries and connectors of the script to the plan.
 func (c *compiler) complete() {
+	c.Plan.HasSecrets = c.Plan.HasSecrets || c.Earlier.HasSecrets || c.script.secrets.inUse
 	for _, q := range c.results {
 		q.nameNodes()
 		c.Plan.Queries = append(c.Plan.Queries, q.Query)

@@ -134,6 +134,3 @@ func answersOf[Out any](results []Out) []udf.Answer {
 
 // Functions implements binder.FunctionCatalog.
 func (c catalog) Functions(name string) []*binder.Function { return c.script.functions.Named(name) }
-
-// UseFunction implements binder.FunctionCatalog.
-func (catalog) UseFunction(*binder.Function) error { return nil }

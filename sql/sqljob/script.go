@@ -65,6 +65,7 @@ type Script struct {
 	streams    []*outline.Stream    // of Table
 	mirrors    []string             // their names
 	grants     grants
+	secrets    secrets
 	fakes      declared.Fakes // nil except in a test
 	types      parser.UserTypes
 	functions  declared.Functions
@@ -80,7 +81,8 @@ type Script struct {
 // connectors file, stdout, tick, view, python and nexmark are built in. For Avro files, pass
 // file.Connector(avro.Files{}), which replaces the built-in one.
 func New(job *sabot.Job, connectors ...option.Connector) *Script {
-	return &Script{job: job, connectors: declared.ConnectorsOf(connectors), named: map[string]*relation{}}
+	return &Script{job: job, connectors: declared.ConnectorsOf(connectors), named: map[string]*relation{},
+		secrets: newSecrets()}
 }
 
 func (s *Script) outline() *outline.Job { return (*outline.Job)(s.job) }
@@ -91,6 +93,7 @@ type relation struct {
 	*source
 	offset     int
 	definition string // its statements, as storedText has them
+	secret     string // see secrets.find
 
 	table   *declared.Table
 	inserts []*parser.Insert
@@ -145,6 +148,7 @@ func (s *Script) Query(name, query string) *sabot.Stream {
 		if q, ok := statements[0].(*parser.Query); ok {
 			s.types.Resolve(q)
 			s.grants.addFiles(q)
+			s.secrets.note(r.source, q)
 			r.view = &parser.CreateView{Query: q}
 		}
 	}
@@ -269,7 +273,8 @@ func (s *Script) add(src *source, statements []parser.Statement) (count int) {
 
 func (s *Script) create(src *source, statement parser.Statement, text string,
 	results map[string]*relation) (err error) {
-	r := &relation{source: src, offset: statement.Pos().Start, definition: text}
+	secret := s.secrets.note(src, statement)
+	r := &relation{source: src, offset: statement.Pos().Start, definition: text, secret: secret}
 	switch c := statement.(type) {
 	case *parser.CreateTable:
 		if c.Options == nil {
@@ -294,10 +299,11 @@ func (s *Script) create(src *source, statement parser.Statement, text string,
 	case *parser.CreateMirror:
 		return s.createMirror(src, c)
 	case *parser.CreateType:
-		return s.types.Define(src.text, c)
+		return s.createType(src, c, secret)
 	case *parser.CreateExtension:
 		return nil
 	case *parser.CreateFunction:
+		s.secrets.inFunction[c] = secret
 		return s.createFunction(src, c)
 	case *parser.DropFunction:
 		return s.dropFunctions(c)
@@ -365,6 +371,7 @@ func (s *Script) insert(src *source, insert *parser.Insert, text string, results
 			definition: target.definition}
 	}
 	results[target.name].definition += "\n" + text
+	s.secrets.note(src, insert)
 	target.inserts = append(target.inserts, insert)
 	results[target.name].inserts = append(results[target.name].inserts, insert)
 	return nil

@@ -23,6 +23,8 @@ type source struct {
 	ttls     []ttlSetting
 	fakes    declared.Fakes // nil except in a test
 
+	secrets map[*parser.Literal]string // the name of a secret that parse has put into a string
+
 	client plan.Statement // the whole text, if a client has sent it
 }
 
@@ -68,14 +70,17 @@ func (s *source) parse(given map[string]string) ([]parser.Statement, error) {
 			maps.DeleteFunc(unused, func(given, _ string) bool { return strings.EqualFold(given, name) })
 		}
 	}
+	isPublic := map[string]bool{}
 	lookup := func(name string) (string, bool) {
 		if value, ok := given[name]; ok {
 			delete(unused, name)
 			secret.NoteParameter(name, value)
+			isPublic[name] = !secret.IsSecretParameter(name, value)
 			return value, true
 		}
 		if value, ok := defaults[strings.ToLower(name)]; ok {
 			secret.NoteParameter(name, value)
+			isPublic[name] = !secret.IsSecretParameter(name, value)
 			return value, true
 		}
 		value, ok := secret.LookupEnv(name)
@@ -84,9 +89,21 @@ func (s *source) parse(given map[string]string) ([]parser.Statement, error) {
 		}
 		return value, ok
 	}
+	variables := map[*parser.Literal][]string{}
 	for _, statement := range statements {
+		for _, l := range parser.NodesOf[*parser.Literal](statement) {
+			variables[l] = declared.Variables(l.Text)
+		}
 		if err := declared.Substitute(s.text, statement, lookup); err != nil {
 			return statements, err // they still name the job, for commands such as sabot stop
+		}
+	}
+	s.secrets = map[*parser.Literal]string{}
+	for l, names := range variables {
+		for _, name := range names {
+			if !isPublic[name] {
+				s.secrets[l] = name
+			}
 		}
 	}
 	if len(unused) > 0 { // a misspelled name would silently leave the default in effect

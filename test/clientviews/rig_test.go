@@ -34,6 +34,7 @@ type shop struct {
 	folder string
 	files  int
 	script string // after the tables
+	params map[string]string
 	stop   func() // of the running job
 }
 
@@ -91,7 +92,7 @@ func (s *shop) run(ctx context.Context, change func(*run.Options)) error {
 	if change != nil {
 		change(&o)
 	}
-	_, err := run.Run(ctx, sqljob.Parse("shop.sql", text, nil), o)
+	_, err := run.Run(ctx, sqljob.Parse("shop.sql", text, s.params), o)
 	return err
 }
 

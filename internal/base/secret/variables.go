@@ -34,6 +34,11 @@ func LookupEnv(name string) (value string, found bool) {
 // secret only if its name ends in a word such as PASSWORD, or as far as it has a password.
 func NoteParameter(name, value string) { expandedParameters.Store(parameter{name, value}, true) }
 
+// IsSecretParameter reports whether any part of a parameter is a secret; see NoteParameter.
+func IsSecretParameter(name, value string) bool {
+	return sensitiveName.MatchString(name) || addressOf(value).password != ""
+}
+
 // spelling is one way in which a message may show a secret, or a part of one.
 type spelling struct {
 	after   string // what must precede the text; may be empty

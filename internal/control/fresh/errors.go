@@ -3,6 +3,8 @@ package fresh
 import (
 	"errors"
 	"fmt"
+
+	"github.com/sabot-stream/sabot/checkpoint"
 )
 
 // ErrUnreachable matches the error of a sync whose job is stopped, has failed or cannot be reached.
@@ -31,6 +33,15 @@ func (e *Error) Error() string {
 }
 
 func (e *Error) Unwrap() error { return e.Cause }
+
+// failed returns the error for a job that has failed, with as much of the cause as readers may see.
+func (j *job) failed(cause string) error {
+	commit, err := j.client.cache.Newest(j.client.life, j.name)
+	if err != nil { // only its plan can tell whether the cause is safe to show
+		return unreachable(j.name, "has failed", "")
+	}
+	return unreachable(j.name, "has failed", checkpoint.CauseForReaders(commit.Manifest(), cause))
+}
 
 func unreachable(job, state, detail string) error {
 	return &Error{Job: job, State: state, Detail: detail, Cause: ErrUnreachable}

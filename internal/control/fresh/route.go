@@ -110,7 +110,7 @@ func (j *job) callAt(at health.Location, r request) (Reply, error) {
 		// A file bucket reports a frozen leader as dead before a standby takes over.
 		return j.search("its leader has stopped responding"), nil
 	case at.Failure != nil:
-		return Reply{}, unreachable(j.name, "has failed", at.Failure.Cause())
+		return Reply{}, j.failed(at.Failure.Cause())
 	case at.Invoked:
 		return Reply{}, unreachable(j.name, "runs as a function that cannot be woken", "")
 	case c.loss != nil && now.Sub(c.loss.since) < restartPatience: // a standby may be about to take the free lease

@@ -97,7 +97,7 @@ func (j *job) invocationFailed(payload []byte) (Reply, error) {
 	if kind == base.Retry.String() { // a source is down, for example
 		return j.retryAfter(outageInterval, e.ErrorMessage), nil
 	}
-	return Reply{}, unreachable(j.name, "has failed", e.ErrorMessage)
+	return Reply{}, j.failed(e.ErrorMessage)
 }
 
 // crashed handles an invocation that has ended without a word from the job.

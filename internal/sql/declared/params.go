@@ -25,6 +25,14 @@ func Expand(s string, lookup func(name string) (string, bool)) (_ string, err er
 	return s, err
 }
 
+// Variables returns the name in each ${NAME} of a string.
+func Variables(s string) (names []string) {
+	for _, match := range reference.FindAllStringSubmatch(s, -1) {
+		names = append(names, match[1])
+	}
+	return names
+}
+
 // HasVariables reports whether a string in a syntax tree, which may be nil, has a ${NAME}.
 func HasVariables(tree parser.Statement) (found bool) {
 	_ = parser.Walk(tree, func(node parser.Statement, _ int) error { // the visitor never fails
