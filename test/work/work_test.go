@@ -126,7 +126,7 @@ func readGolden(t *testing.T) map[string]counts {
 }
 
 func writeGolden(t *testing.T, all []workload, recorded map[string]counts) {
-	const row = "%-18s %15v %13v %14v %10v\n"
+	const row = "%-20s %15v %13v %14v %10v\n"
 	text := fmt.Appendf(nil, row, "workload", countNames[0], countNames[1], countNames[2], countNames[3])
 	for _, w := range all {
 		c := recorded[w.name]

@@ -32,25 +32,30 @@ func workloads(t *testing.T) []workload {
 		p := queries.Params{Query: q, EventsDir: events, Output: "out"}
 		all = append(all, nexmarkQuery(q+"-go", queries.Job, p), nexmarkQuery(q+"-sql", nexmarksql.Job, p))
 	}
-	return append(all, []workload{
+	all = append(all, []workload{
 		{"changing-join", changingJoin},
 		{"idle-commit", idleCommit},
 		{"wide-start", wideStart},
 		firstBuild("many-groups", "select cents, count(*), sum(shop) from sales group by cents"),
 		firstBuild("logarithm", "select sum(ln(cents + 1.5)) from sales"),
-
-		// A naive plan for any of these would read all sales of a shop for each change.
-		fewChanges("sum-of-join", "select area, sum(cents) from sales join shops on shops.id = shop group by area"),
-		fewChanges("distinct", "select shop, count(distinct cents) from sales group by shop"),
-		fewChanges("maximum", "select shop, max(cents) from sales group by shop"),
-		fewChanges("median", "select shop, percentile_disc(0.5) within group (order by cents) from sales group by shop"),
-		fewChanges("top", "select id from sales order by cents desc, id limit 5"),
-		fewChanges("running-sum", "select id, sum(cents) over (partition by shop order by id) from sales"),
-		fewChanges("above-mean", "select count(*) from sales where cents > (select avg(cents) from sales)"),
-		fewChanges("above-shop-mean", "select id from sales qualify cents > avg(cents) over (partition by shop)"),
-		fewChanges("none-larger", `select id from sales a
-			where not exists (select from sales b where b.shop = a.shop and b.cents > a.cents)`),
 	}...)
+
+	// A naive plan for any of these would read all sales of a shop for each change.
+	for _, q := range []struct{ name, query string }{
+		{"sum-of-join", "select area, sum(cents) from sales join shops on shops.id = shop group by area"},
+		{"distinct", "select shop, count(distinct cents) from sales group by shop"},
+		{"maximum", "select shop, max(cents) from sales group by shop"},
+		{"median", "select shop, percentile_disc(0.5) within group (order by cents) from sales group by shop"},
+		{"top", "select id from sales order by cents desc, id limit 5"},
+		{"running-sum", "select id, sum(cents) over (partition by shop order by id) from sales"},
+		{"above-mean", "select count(*) from sales where cents > (select avg(cents) from sales)"},
+		{"above-shop-mean", "select id from sales qualify cents > avg(cents) over (partition by shop)"},
+		{"none-larger", `select id from sales a
+			where not exists (select from sales b where b.shop = a.shop and b.cents > a.cents)`},
+	} {
+		all = append(all, fewChanges(q.name, q.query), coldChanges(q.name+"-cold", q.query))
+	}
+	return all
 }
 
 func nexmarkQuery(name string, build func(queries.Params) *sabot.Job, p queries.Params) workload {
@@ -112,18 +117,41 @@ func firstBuild(name, query string) workload {
 
 // fewChanges repeatedly lowers the largest sales in a large table that belongs to only four shops.
 func fewChanges(name, query string) workload {
-	const sales, changed = 20_000, 8
 	return workload{name, func(t *testing.T, o run.Options, measure func(func())) {
-		j := start(t, o, query, "select * from shops")
-		j.upsert("shops", 0, 4, shop)
-		j.upsert("sales", 0, sales, func(id int) string { return sale(id%4, id) })
+		j := startWithSales(t, o, query)
 		measure(func() {
 			for round := 1; round <= 10; round++ {
-				j.upsert("sales", sales-changed*round, changed, func(id int) string { return sale(id%4, id/3) })
+				j.lowerLargestSales(round)
 			}
 			j.upsert("shops", 0, 1, func(int) string { return shop(1) })
 		})
 	}}
+}
+
+// coldChanges is one round of fewChanges after a restart, when the state is only in the bucket.
+func coldChanges(name, query string) workload {
+	return workload{name, func(t *testing.T, o run.Options, measure func(func())) {
+		j := startWithSales(t, o, query)
+		j.stop()
+		measure(func() {
+			j.resume()
+			j.lowerLargestSales(1)
+		})
+	}}
+}
+
+const manySales = 20_000
+
+func startWithSales(t *testing.T, o run.Options, query string) *runningJob {
+	j := start(t, o, query, "select * from shops")
+	j.upsert("shops", 0, 4, shop)
+	j.upsert("sales", 0, manySales, func(id int) string { return sale(id%4, id) })
+	return j
+}
+
+func (j *runningJob) lowerLargestSales(round int) {
+	const changed = 8
+	j.upsert("sales", manySales-changed*round, changed, func(id int) string { return sale(id%4, id/3) })
 }
 
 func shop(area int) string        { return fmt.Sprintf(`"area": "area %d"`, area%7) }
@@ -131,7 +159,11 @@ func sale(shop, cents int) string { return fmt.Sprintf(`"shop": %d, "cents": %d`
 
 // A runningJob keeps views over the changing tables shops and sales.
 type runningJob struct {
-	t     *testing.T
+	t       *testing.T
+	script  string
+	options run.Options
+	stop    func()
+
 	files int
 	rows  int64
 }
@@ -148,18 +180,29 @@ func start(t *testing.T, o run.Options, views ...string) *runningJob {
 	if err := errors.Join(os.Mkdir("shops", 0o755), os.Mkdir("sales", 0o755)); err != nil {
 		t.Fatal(err)
 	}
-	j := &runningJob{t: t}
+	j := &runningJob{t: t, script: script, options: o}
+	j.resume()
+	return j
+}
+
+// resume runs the job from its last checkpoint, if it has one.
+func (j *runningJob) resume() {
+	t := j.t
+	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		got, err := run.Run(t.Context(), sqljob.Parse("work.sql", script, nil), o)
+		got, err := run.Run(ctx, sqljob.Parse("work.sql", j.script, nil), j.options)
 		if !errors.Is(err, context.Canceled) || got.RowsRead != j.rows || len(got.FailedResults) > 0 {
 			t.Errorf("the job has read %d of %d rows: %v; failed results: %v", got.RowsRead, j.rows, err, got.FailedResults)
 		}
 	}()
-	t.Cleanup(func() { <-done })
+	j.stop = func() {
+		cancel()
+		<-done
+	}
+	t.Cleanup(j.stop)
 	settle()
-	return j
 }
 
 // upsert writes n rows with consecutive ids, and lets the job commit them.
