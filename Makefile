@@ -81,7 +81,7 @@ test: ## run the unit tier, which needs only Go
 test-work: ## compare the work of fixed jobs with its recorded counts; ARGS=-update records them
 	SABOT_TIER=full $(TEST) ./test/work $(ARGS)
 
-RACE_PACKAGES = ^\./(objstate|objstore|internal/(objstore|coord|control|worker|node))(/|$$)
+RACE_PACKAGES = ^\./(objstate|objstore|internal/(storage|coord|control|worker|node))(/|$$)
 
 test-race: ## run the unit tests of the most concurrent packages with the race detector; needs a C compiler
 	@packages=$$($(SELECT) unit | tr ' ' '\n' | grep -E '$(RACE_PACKAGES)') && \
@@ -231,7 +231,7 @@ release: ## build the files of a release in bin/release; with PUSH=ghcr.io/sabot
 		$(if $(PUSH),-push $(PUSH))
 
 bench: ## run the benchmarks of the hot loops, each next to a plain loop
-	$(GO) test -run '^$$' -bench . -benchtime 0.5s ./arrow/... ./internal/exchange/... ./objstate/... ./internal/operators/... ./timers/...
+	$(GO) test -run '^$$' -bench . -benchtime 0.5s ./arrow/... ./internal/worker/exchange/... ./objstate/... ./internal/operators/... ./timers/...
 
 BASE_COMMIT = $(or $(shell git rev-parse -q --verify '$(BASE)^{commit}'),$(error BASE must name a commit, as in BASE=main))
 

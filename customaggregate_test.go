@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/internal/udf"
+	"github.com/sabot-stream/sabot/internal/plan/udf"
 	"github.com/sabot-stream/sabot/sabottest"
 )
 

@@ -5,9 +5,9 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot/connectors"
-	"github.com/sabot-stream/sabot/internal/hybrid"
-	"github.com/sabot-stream/sabot/internal/outline"
 	"github.com/sabot-stream/sabot/internal/plan"
+	"github.com/sabot-stream/sabot/internal/plan/hybrid"
+	"github.com/sabot-stream/sabot/internal/plan/outline"
 )
 
 // Job builds a dataflow graph. Its methods do no I/O and return no errors: [Job.Plan] reports all

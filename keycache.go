@@ -6,7 +6,7 @@ import (
 	"reflect"
 	"time"
 
-	"github.com/sabot-stream/sabot/internal/udf"
+	"github.com/sabot-stream/sabot/internal/plan/udf"
 )
 
 // keyCache is a direct-mapped cache of decoded keys. It saves a string allocation per call of

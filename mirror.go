@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot/connectors"
-	"github.com/sabot-stream/sabot/internal/mirror"
 	"github.com/sabot-stream/sabot/internal/plan"
+	"github.com/sabot-stream/sabot/internal/plan/mirror"
 )
 
 // MirrorOptions select what [Job.Mirror] copies. The zero value selects all tables.

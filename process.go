@@ -10,7 +10,7 @@ import (
 	"github.com/sabot-stream/sabot/arrow/structs"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/plan"
-	"github.com/sabot-stream/sabot/internal/udf"
+	"github.com/sabot-stream/sabot/internal/plan/udf"
 )
 
 // Proc is one lane's instance of a process function. The setup function uses it to declare state

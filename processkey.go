@@ -9,7 +9,7 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/structs"
 	"github.com/sabot-stream/sabot/arrow/types"
-	"github.com/sabot-stream/sabot/internal/udf"
+	"github.com/sabot-stream/sabot/internal/plan/udf"
 )
 
 // keyReader type-checks K against the key columns and returns a getter for the current key. The

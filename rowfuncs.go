@@ -9,7 +9,7 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/structs"
 	"github.com/sabot-stream/sabot/internal/plan"
-	"github.com/sabot-stream/sabot/internal/udf"
+	"github.com/sabot-stream/sabot/internal/plan/udf"
 )
 
 // Map transforms each row with f. In and Out are structs whose fields map to columns. If f returns

@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"github.com/sabot-stream/sabot/connectors"
-	"github.com/sabot-stream/sabot/internal/outline"
 	"github.com/sabot-stream/sabot/internal/plan"
+	"github.com/sabot-stream/sabot/internal/plan/outline"
 )
 
 // Stream is the output of one operator: rows with named columns.

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot/connectors"
-	"github.com/sabot-stream/sabot/internal/hybrid"
+	"github.com/sabot-stream/sabot/internal/plan/hybrid"
 )
 
 // Then returns a source that reads first to its end and then switches to next, like Flink's

@@ -7,9 +7,9 @@
 //	<job>/CURRENT                              the manifest
 //	<job>/BACKUP                               a recent copy of it; see NeedsBackup
 //	<job>/REPAIR                               one-time flags for the next start; see internal/control/repair
-//	<job>/VERIFIED                             the verifications of mirrored tables; see internal/verify
+//	<job>/VERIFIED                             the verifications of mirrored tables; see internal/control/verify
 //	<job>/ATTEMPTS                             the processes that have tried a client's request
-//	_requests/<job>                            the pending requests of clients; see internal/clientview
+//	_requests/<job>                            the pending requests of clients; see internal/control/clientview
 //	<job>/plans/<term>-<n>-<random>            its definition, twice
 //	<job>/packs/<term>-<n>-<random>            state segments and rows written for checkpoint n
 //	<job>/packs/<random>-<term>-<gen>.shuffle  rows on their way to other workers; never committed
@@ -94,6 +94,6 @@
 //
 // # Scope
 //
-// The rules do no I/O, so internal/sim can run them unchanged. Store, Verifier, Fsck, Inspect
+// The rules do no I/O, so test/engine/sim can run them unchanged. Store, Verifier, Fsck, Inspect
 // and ListJobs access the bucket. The package does not parse segments or decide when to checkpoint.
 package checkpoint

@@ -11,8 +11,8 @@ import (
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/internal/operators/aggfunc"
+	"github.com/sabot-stream/sabot/internal/parser"
 	"github.com/sabot-stream/sabot/internal/plan"
-	"github.com/sabot-stream/sabot/internal/sql/parser"
 	"github.com/sabot-stream/sabot/sql/sqljob"
 )
 

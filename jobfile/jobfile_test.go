@@ -19,7 +19,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors/file"
 	"github.com/sabot-stream/sabot/connectors/stdout"
 	"github.com/sabot-stream/sabot/examples"
-	"github.com/sabot-stream/sabot/internal/outline"
+	"github.com/sabot-stream/sabot/internal/plan/outline"
 	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
 	"github.com/sabot-stream/sabot/jobfile"
 	"github.com/sabot-stream/sabot/objstore"

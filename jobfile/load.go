@@ -6,7 +6,7 @@ import (
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/connectors/option"
-	"github.com/sabot-stream/sabot/internal/objstore/anyfile"
+	"github.com/sabot-stream/sabot/internal/storage/anyfile"
 	"github.com/sabot-stream/sabot/objstore"
 )
 

@@ -17,7 +17,7 @@ import (
 
 	"github.com/sabot-stream/sabot/connectors/all"
 	published "github.com/sabot-stream/sabot/docs/reference"
-	"github.com/sabot-stream/sabot/internal/frontend"
+	"github.com/sabot-stream/sabot/internal/sql/frontend"
 )
 
 const schemaPath = "../docs/reference/jobfile.schema.json"

@@ -10,7 +10,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/internal/sql/parser"
+	"github.com/sabot-stream/sabot/internal/parser"
 )
 
 const windowForms = "a window must be {tumbling: SIZE}, {hopping: SIZE, every: SLIDE}, " +

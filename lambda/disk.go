@@ -1,6 +1,6 @@
 package lambda
 
-import "github.com/sabot-stream/sabot/internal/objstore/diskcache"
+import "github.com/sabot-stream/sabot/internal/storage/diskcache"
 
 // maxDisk is the largest disk of a function. Only an emulator has more.
 const maxDisk = 10 << 30

@@ -3,7 +3,7 @@ package lambda
 import (
 	"testing"
 
-	"github.com/sabot-stream/sabot/internal/objstore/diskcache"
+	"github.com/sabot-stream/sabot/internal/storage/diskcache"
 	"github.com/sabot-stream/sabot/run"
 )
 

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot/internal/base/secret"
-	"github.com/sabot-stream/sabot/internal/telemetry/cloudwatch"
+	"github.com/sabot-stream/sabot/internal/control/telemetry/cloudwatch"
 	"github.com/sabot-stream/sabot/run"
 )
 

@@ -24,9 +24,9 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/sabot-stream/sabot/internal/testutil/fault"
 	"github.com/sabot-stream/sabot/internal/testutil/freeport"
 	"github.com/sabot-stream/sabot/internal/testutil/invokeapi"
-	"github.com/sabot-stream/sabot/objstore/fault"
 	"github.com/sabot-stream/sabot/objstore/s3"
 )
 

@@ -3,7 +3,7 @@ package objstate
 import (
 	"context"
 
-	"github.com/sabot-stream/sabot/internal/objstore/readahead"
+	"github.com/sabot-stream/sabot/internal/storage/readahead"
 	"github.com/sabot-stream/sabot/objstate/segment"
 )
 

@@ -1,6 +1,6 @@
 package objstate
 
-import "github.com/sabot-stream/sabot/internal/arrow/rowkey"
+import "github.com/sabot-stream/sabot/internal/rows/rowkey"
 
 // Ranges returns the hashes that the store owns. The caller must not modify them.
 func (s *Store) Ranges() []rowkey.Range { return s.o.Ranges }

@@ -5,8 +5,8 @@ import (
 	"encoding/binary"
 	"fmt"
 
-	"github.com/sabot-stream/sabot/internal/arrow/rowkey"
-	"github.com/sabot-stream/sabot/internal/objstore/readahead"
+	"github.com/sabot-stream/sabot/internal/rows/rowkey"
+	"github.com/sabot-stream/sabot/internal/storage/readahead"
 	"github.com/sabot-stream/sabot/objstate/segment"
 )
 

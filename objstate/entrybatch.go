@@ -3,7 +3,7 @@ package objstate
 import (
 	"encoding/binary"
 
-	"github.com/sabot-stream/sabot/internal/arrow/rowkey"
+	"github.com/sabot-stream/sabot/internal/rows/rowkey"
 )
 
 // entryBatch holds the buffers of EnsureAll.

@@ -1,8 +1,8 @@
 package objstate
 
 import (
-	"github.com/sabot-stream/sabot/internal/arrow/rowkey"
-	"github.com/sabot-stream/sabot/internal/arrow/uncleared"
+	"github.com/sabot-stream/sabot/internal/rows/rowkey"
+	"github.com/sabot-stream/sabot/internal/rows/uncleared"
 )
 
 // index maps keys to dense slot numbers. It uses extendible hashing over pointer-free pages, and

@@ -5,8 +5,8 @@ import (
 	"math"
 	"slices"
 
-	"github.com/sabot-stream/sabot/internal/arrow/rowkey"
 	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/rows/rowkey"
 	"github.com/sabot-stream/sabot/objstate/segment"
 	"github.com/sabot-stream/sabot/timers"
 )

@@ -3,7 +3,7 @@ package objstate
 import (
 	"slices"
 
-	"github.com/sabot-stream/sabot/internal/arrow/rowkey"
+	"github.com/sabot-stream/sabot/internal/rows/rowkey"
 )
 
 // KeyScan iterates in hash order over all keys of a Keys that has values. Between steps, checkpoints,

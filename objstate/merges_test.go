@@ -9,8 +9,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/sabot-stream/sabot/internal/arrow/rowkey"
-	"github.com/sabot-stream/sabot/internal/objstore/readahead"
+	"github.com/sabot-stream/sabot/internal/rows/rowkey"
+	"github.com/sabot-stream/sabot/internal/storage/readahead"
 	"github.com/sabot-stream/sabot/objstore"
 )
 

@@ -5,7 +5,7 @@ import (
 	"maps"
 	"testing"
 
-	"github.com/sabot-stream/sabot/internal/arrow/rowkey"
+	"github.com/sabot-stream/sabot/internal/rows/rowkey"
 )
 
 // One event reads more keys than fit into memory together, in few rounds of requests.

@@ -3,8 +3,8 @@ package objstate
 import (
 	"slices"
 
-	"github.com/sabot-stream/sabot/internal/arrow/rowkey"
 	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/rows/rowkey"
 )
 
 // Prefetch predicts the reads that the rows of a batch will cause in several tables, which may

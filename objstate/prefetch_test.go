@@ -7,7 +7,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/sabot-stream/sabot/internal/arrow/rowkey"
+	"github.com/sabot-stream/sabot/internal/rows/rowkey"
 )
 
 const smallKeys = 2000

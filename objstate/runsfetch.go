@@ -7,7 +7,7 @@ import (
 	"slices"
 	"sort"
 
-	"github.com/sabot-stream/sabot/internal/arrow/rowkey"
+	"github.com/sabot-stream/sabot/internal/rows/rowkey"
 )
 
 // fetches holds the ranges that a paged table has read from its segments.

@@ -3,7 +3,7 @@ package objstate
 import (
 	"encoding/binary"
 
-	"github.com/sabot-stream/sabot/internal/arrow/rowkey"
+	"github.com/sabot-stream/sabot/internal/rows/rowkey"
 )
 
 // slotKeys stores the key and hash of each slot. Each slot has a cell of 16 or 32 bytes, which

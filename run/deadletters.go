@@ -12,8 +12,8 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/cli/jobcmd"
 	"github.com/sabot-stream/sabot/internal/cli/letters"
-	"github.com/sabot-stream/sabot/internal/outline"
 	"github.com/sabot-stream/sabot/internal/plan"
+	"github.com/sabot-stream/sabot/internal/plan/outline"
 	"github.com/sabot-stream/sabot/internal/startup"
 )
 

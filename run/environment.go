@@ -11,7 +11,7 @@ import (
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/internal/cli/jobcmd"
-	"github.com/sabot-stream/sabot/internal/objstore/anyfile"
+	"github.com/sabot-stream/sabot/internal/storage/anyfile"
 )
 
 // FromEnvironment configures a job for programs without a command line, such as Lambda functions.

@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/internal/fanout"
 	"github.com/sabot-stream/sabot/internal/node"
+	"github.com/sabot-stream/sabot/internal/node/fanout"
 )
 
 const (

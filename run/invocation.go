@@ -10,9 +10,9 @@ import (
 	"github.com/sabot-stream/sabot/internal/base/secret"
 	"github.com/sabot-stream/sabot/internal/control/fresh"
 	"github.com/sabot-stream/sabot/internal/control/health"
+	"github.com/sabot-stream/sabot/internal/control/telemetry/cloudwatch"
 	"github.com/sabot-stream/sabot/internal/node"
 	"github.com/sabot-stream/sabot/internal/startup"
-	"github.com/sabot-stream/sabot/internal/telemetry/cloudwatch"
 )
 
 // InvocationEnd is the reason that Invoke returned.

@@ -14,7 +14,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/cli/removal"
 	"github.com/sabot-stream/sabot/internal/control/repair"
 	"github.com/sabot-stream/sabot/internal/control/savepoint"
-	"github.com/sabot-stream/sabot/internal/outline"
+	"github.com/sabot-stream/sabot/internal/plan/outline"
 	"github.com/sabot-stream/sabot/internal/startup"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/bucketurl"

@@ -13,8 +13,8 @@ import (
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/internal/cli/jobcmd"
 	"github.com/sabot-stream/sabot/internal/control"
+	"github.com/sabot-stream/sabot/internal/control/telemetry/cloudwatch"
 	"github.com/sabot-stream/sabot/internal/node"
-	"github.com/sabot-stream/sabot/internal/telemetry/cloudwatch"
 )
 
 // CoordinatorMain is like Main, but always runs the coordinator subcommand. It ignores AfterEnd.

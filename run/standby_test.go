@@ -25,11 +25,11 @@ import (
 	"github.com/sabot-stream/sabot/internal/cli/jobcmd"
 	"github.com/sabot-stream/sabot/internal/control"
 	"github.com/sabot-stream/sabot/internal/control/pb"
-	"github.com/sabot-stream/sabot/internal/objstore/lease"
 	"github.com/sabot-stream/sabot/internal/startup"
+	"github.com/sabot-stream/sabot/internal/storage/lease"
+	"github.com/sabot-stream/sabot/internal/testutil/fault"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/objstore"
-	"github.com/sabot-stream/sabot/objstore/fault"
 	"github.com/sabot-stream/sabot/objstore/mem"
 )
 

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/internal/objstore/metered"
+	"github.com/sabot-stream/sabot/internal/storage/metered"
 )
 
 // Tracer exports the traces of one process. Package run/tracing implements it for OpenTelemetry. Its

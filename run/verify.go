@@ -7,7 +7,7 @@ import (
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/internal/cli/verification"
-	"github.com/sabot-stream/sabot/internal/verify"
+	"github.com/sabot-stream/sabot/internal/control/verify"
 )
 
 // executeVerify runs the verify subcommand, and returns the exit code.

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/objstore/fault"
+	"github.com/sabot-stream/sabot/internal/testutil/fault"
 	"github.com/sabot-stream/sabot/objstore/mem"
 )
 

@@ -3,10 +3,10 @@ package sql
 import (
 	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/internal/base/secret"
-	"github.com/sabot-stream/sabot/internal/frontend"
+	"github.com/sabot-stream/sabot/internal/parser"
 	"github.com/sabot-stream/sabot/internal/sql/binder"
 	"github.com/sabot-stream/sabot/internal/sql/declared"
-	"github.com/sabot-stream/sabot/internal/sql/parser"
+	"github.com/sabot-stream/sabot/internal/sql/frontend"
 )
 
 // access is the only way from the text of a statement to a file, a URL, a connector or a variable.

@@ -17,11 +17,11 @@ import (
 	"github.com/sabot-stream/sabot/connectors/file"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/base/dryrun"
+	"github.com/sabot-stream/sabot/internal/parser"
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/sql/algebra"
 	"github.com/sabot-stream/sabot/internal/sql/binder"
 	"github.com/sabot-stream/sabot/internal/sql/declared"
-	"github.com/sabot-stream/sabot/internal/sql/parser"
 	"github.com/sabot-stream/sabot/internal/sql/pgcatalog"
 )
 

@@ -1,8 +1,8 @@
 package sql
 
 import (
+	"github.com/sabot-stream/sabot/internal/parser"
 	"github.com/sabot-stream/sabot/internal/sql/declared"
-	"github.com/sabot-stream/sabot/internal/sql/parser"
 )
 
 // comment executes COMMENT ON.

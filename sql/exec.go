@@ -7,9 +7,9 @@ import (
 	"strings"
 
 	"github.com/sabot-stream/sabot/arrow/sqlstate"
-	"github.com/sabot-stream/sabot/internal/remotefile"
+	"github.com/sabot-stream/sabot/internal/parser"
 	"github.com/sabot-stream/sabot/internal/sql/declared"
-	"github.com/sabot-stream/sabot/internal/sql/parser"
+	"github.com/sabot-stream/sabot/internal/storage/remotefile"
 	"github.com/sabot-stream/sabot/view"
 )
 

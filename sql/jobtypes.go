@@ -7,7 +7,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/types"
-	"github.com/sabot-stream/sabot/internal/sql/parser"
+	"github.com/sabot-stream/sabot/internal/parser"
 )
 
 // FindType implements binder.SystemCatalog. It searches the views of jobs, because tools find their

@@ -8,7 +8,7 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/internal/control/fresh"
-	"github.com/sabot-stream/sabot/internal/sql/parser"
+	"github.com/sabot-stream/sabot/internal/parser"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/view"
 )

@@ -3,9 +3,9 @@ package sql
 import (
 	"slices"
 
+	"github.com/sabot-stream/sabot/internal/parser"
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/planner"
-	"github.com/sabot-stream/sabot/internal/sql/parser"
 )
 
 // schemaless is planner.Schemaless for a statement whose files have not been described yet. It

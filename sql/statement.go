@@ -3,8 +3,8 @@ package sql
 import (
 	"context"
 
+	"github.com/sabot-stream/sabot/internal/parser"
 	"github.com/sabot-stream/sabot/internal/plan"
-	"github.com/sabot-stream/sabot/internal/sql/parser"
 )
 
 // Statement is a parsed statement.

@@ -11,9 +11,9 @@ import (
 	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/arrow/vector"
-	"github.com/sabot-stream/sabot/internal/arrow/rowkey"
+	"github.com/sabot-stream/sabot/internal/parser"
+	"github.com/sabot-stream/sabot/internal/rows/rowkey"
 	"github.com/sabot-stream/sabot/internal/sql/algebra"
-	"github.com/sabot-stream/sabot/internal/sql/parser"
 )
 
 // memoryTable is a table without a connector. Its chunks are immutable, so a copy of the list is a

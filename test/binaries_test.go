@@ -2,7 +2,7 @@
 // brute-force computation: undisturbed, after crashes and signals, with faults in a cluster, and
 // with wrong input.
 //
-// Package test/deal prepares the input, and internal/testutil/oracle and test/clicks/expect compute the expected
+// Package internal/testutil/deal prepares the input, and internal/testutil/oracle and internal/testutil/clicks/expect compute the expected
 // output. They share no code with the engine.
 package test
 
@@ -36,7 +36,7 @@ func buildAndRun(m *testing.M) int {
 		defer os.RemoveAll(dir)
 		bin = dir
 		build := exec.Command("go", "build", "-ldflags=-s", "-o", dir+"/", "../cmd/sabot", "../cmd/worker",
-			"../cmd/coordinator", "../examples/flights", "../examples/routes", "./clicks")
+			"../cmd/coordinator", "../examples/flights", "../examples/routes", "../internal/testutil/clicks")
 		var out []byte
 		if out, err = build.CombinedOutput(); err != nil {
 			err = fmt.Errorf("%w\n%s", err, out)

@@ -13,11 +13,11 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/sabot-stream/sabot/internal/testutil/clicks/expect"
 	"github.com/sabot-stream/sabot/internal/testutil/freeport"
 	"github.com/sabot-stream/sabot/internal/testutil/miniotest"
 	"github.com/sabot-stream/sabot/internal/testutil/oracle"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
-	"github.com/sabot-stream/sabot/test/clicks/expect"
 )
 
 // clusterRate is the default number of rows per second that each worker reads. It is low enough for

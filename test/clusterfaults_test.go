@@ -7,9 +7,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/sabot-stream/sabot/internal/testutil/deal"
 	"github.com/sabot-stream/sabot/internal/testutil/miniotest"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
-	"github.com/sabot-stream/sabot/test/deal"
 )
 
 // The output of a cluster is exact although processes die, freeze for longer than their lease and

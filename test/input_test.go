@@ -13,9 +13,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/sabot-stream/sabot/internal/testutil/deal"
 	"github.com/sabot-stream/sabot/internal/testutil/oracle"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
-	"github.com/sabot-stream/sabot/test/deal"
 )
 
 // inputRows takes long enough at inputRate for several checkpoints.

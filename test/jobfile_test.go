@@ -10,9 +10,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/sabot-stream/sabot/internal/testutil/deal"
 	"github.com/sabot-stream/sabot/internal/testutil/freeport"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
-	"github.com/sabot-stream/sabot/test/deal"
 )
 
 // A job file produces the same output as the equivalent Go program, both with cmd/coordinator and

@@ -19,8 +19,8 @@ import (
 	"github.com/apache/arrow-go/v18/parquet/file"
 	"github.com/apache/arrow-go/v18/parquet/pqarrow"
 
+	"github.com/sabot-stream/sabot/internal/testutil/deal"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
-	"github.com/sabot-stream/sabot/test/deal"
 )
 
 var manyFiles = flag.Int("files", 600, "number of input files that TestManyFiles reads in each format")

@@ -5,9 +5,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/sabot-stream/sabot/internal/testutil/deal"
 	"github.com/sabot-stream/sabot/internal/testutil/freeport"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
-	"github.com/sabot-stream/sabot/test/deal"
 )
 
 // A cluster creates savepoints, stops with one and is restored to another. The restored job and a

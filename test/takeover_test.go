@@ -5,9 +5,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/sabot-stream/sabot/internal/testutil/deal"
 	"github.com/sabot-stream/sabot/internal/testutil/miniotest"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
-	"github.com/sabot-stream/sabot/test/deal"
 )
 
 // With the default lease, a standby takes over from a coordinator that is killed, frozen or

@@ -13,8 +13,8 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/base"
-	"github.com/sabot-stream/sabot/internal/objstore/fetch"
-	"github.com/sabot-stream/sabot/internal/viewlog"
+	"github.com/sabot-stream/sabot/internal/storage/fetch"
+	"github.com/sabot-stream/sabot/internal/storage/viewlog"
 )
 
 // History returns how long the job keeps the changes of the view, or 0 if it does not log them.

@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/internal/arrow/rowkey"
-	"github.com/sabot-stream/sabot/internal/objstore/fetch"
+	"github.com/sabot-stream/sabot/internal/rows/rowkey"
+	"github.com/sabot-stream/sabot/internal/storage/fetch"
 	"github.com/sabot-stream/sabot/objstate"
 	"github.com/sabot-stream/sabot/objstate/segment"
 )

@@ -6,7 +6,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
-	"github.com/sabot-stream/sabot/internal/arrow/rowkey"
+	"github.com/sabot-stream/sabot/internal/rows/rowkey"
 )
 
 // Batch holds Arrow columns of equal length, a selection vector and per-row metadata. A batch is

@@ -15,7 +15,7 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/arrow/vector"
-	"github.com/sabot-stream/sabot/internal/arrow/rowkey"
+	"github.com/sabot-stream/sabot/internal/rows/rowkey"
 	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
 )
 

@@ -4,8 +4,8 @@ import (
 	"encoding/binary"
 	"slices"
 
-	"github.com/sabot-stream/sabot/internal/arrow/rowkey"
-	"github.com/sabot-stream/sabot/internal/arrow/uncleared"
+	"github.com/sabot-stream/sabot/internal/rows/rowkey"
+	"github.com/sabot-stream/sabot/internal/rows/uncleared"
 )
 
 // Rows is the per-row metadata of a batch. Share it as a whole or select from it with Take. Do not

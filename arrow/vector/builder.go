@@ -8,7 +8,7 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/decimal"
 	"github.com/sabot-stream/sabot/arrow/types"
-	"github.com/sabot-stream/sabot/internal/arrow/uncleared"
+	"github.com/sabot-stream/sabot/internal/rows/uncleared"
 )
 
 // Builder builds the columns of a batch one value at a time. For each row, the caller must append

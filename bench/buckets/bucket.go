@@ -13,7 +13,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/sabot-stream/sabot/internal/clock"
+	"github.com/sabot-stream/sabot/internal/base/clock"
 	"github.com/sabot-stream/sabot/internal/testutil/freeport"
 	"github.com/sabot-stream/sabot/objstore/bucketurl"
 )

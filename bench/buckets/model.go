@@ -12,7 +12,7 @@ import (
 	"github.com/johannesboyne/gofakes3"
 	"github.com/johannesboyne/gofakes3/backend/s3mem"
 
-	"github.com/sabot-stream/sabot/objstore/fault"
+	"github.com/sabot-stream/sabot/internal/testutil/fault"
 )
 
 // StartModel serves an in-memory bucket behind the model fault.S3, and returns its URL. It exports

@@ -1,6 +1,6 @@
 package cluster
 
-import "github.com/sabot-stream/sabot/internal/objstore/metered"
+import "github.com/sabot-stream/sabot/internal/storage/metered"
 
 // List prices of S3 Standard in us-east-1, in dollars, from https://aws.amazon.com/s3/pricing/.
 // DELETE requests are free, and so is traffic between S3 and machines in the same region.

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/sabot-stream/sabot/internal/clock"
-	"github.com/sabot-stream/sabot/internal/objstore/metered"
+	"github.com/sabot-stream/sabot/internal/base/clock"
+	"github.com/sabot-stream/sabot/internal/storage/metered"
 )
 
 // scraped maps each Prometheus series, with its labels, to its value.

@@ -9,7 +9,7 @@ import (
 
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/control/pb"
-	"github.com/sabot-stream/sabot/internal/objstore/metered"
+	"github.com/sabot-stream/sabot/internal/storage/metered"
 	"github.com/sabot-stream/sabot/objstore/bucketurl"
 )
 

@@ -8,7 +8,7 @@ import (
 	"github.com/sabot-stream/sabot/bench/report"
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/internal/clock"
+	"github.com/sabot-stream/sabot/internal/base/clock"
 )
 
 // unlimited effectively disables the generator's rate limit.

@@ -25,8 +25,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/sabot-stream/sabot/bench/report"
-	"github.com/sabot-stream/sabot/internal/clock"
-	"github.com/sabot-stream/sabot/objstore/fault"
+	"github.com/sabot-stream/sabot/internal/base/clock"
+	"github.com/sabot-stream/sabot/internal/testutil/fault"
 	"github.com/sabot-stream/sabot/sql"
 )
 

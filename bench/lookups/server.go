@@ -19,8 +19,8 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/sabot-stream/sabot/bench/process"
-	"github.com/sabot-stream/sabot/internal/clock"
-	"github.com/sabot-stream/sabot/internal/objstore/metered"
+	"github.com/sabot-stream/sabot/internal/base/clock"
+	"github.com/sabot-stream/sabot/internal/storage/metered"
 	"github.com/sabot-stream/sabot/objstore/file"
 	"github.com/sabot-stream/sabot/sql"
 	"github.com/sabot-stream/sabot/sql/server"

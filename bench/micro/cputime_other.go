@@ -5,7 +5,7 @@ package micro
 import (
 	"time"
 
-	"github.com/sabot-stream/sabot/internal/clock"
+	"github.com/sabot-stream/sabot/internal/base/clock"
 )
 
 // threadTime and processTime return the elapsed time, because CPU time is only read on Linux.

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sabot-stream/sabot/internal/objstore/metered"
+	"github.com/sabot-stream/sabot/internal/storage/metered"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 

@@ -16,7 +16,7 @@ import (
 	"github.com/sabot-stream/sabot/bench/process"
 	"github.com/sabot-stream/sabot/bench/report"
 	"github.com/sabot-stream/sabot/checkpoint"
-	"github.com/sabot-stream/sabot/internal/objstore/metered"
+	"github.com/sabot-stream/sabot/internal/storage/metered"
 	"github.com/sabot-stream/sabot/objstore/bucketurl"
 )
 

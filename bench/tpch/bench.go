@@ -16,7 +16,7 @@ import (
 
 	"github.com/sabot-stream/sabot/bench/process"
 	"github.com/sabot-stream/sabot/bench/report"
-	"github.com/sabot-stream/sabot/internal/memlimit"
+	"github.com/sabot-stream/sabot/internal/base/memlimit"
 	"github.com/sabot-stream/sabot/sql"
 )
 

@@ -15,9 +15,9 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/sabot-stream/sabot/internal/base/redirect"
 	"github.com/sabot-stream/sabot/internal/base/secret"
 	"github.com/sabot-stream/sabot/internal/cli/fleet"
-	"github.com/sabot-stream/sabot/internal/redirect"
 )
 
 type autoscaleCmd struct {

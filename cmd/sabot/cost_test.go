@@ -13,11 +13,11 @@ import (
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/base/clock"
 	"github.com/sabot-stream/sabot/internal/cli/command"
 	"github.com/sabot-stream/sabot/internal/cli/cost"
-	"github.com/sabot-stream/sabot/internal/clock"
-	"github.com/sabot-stream/sabot/internal/objstore/metered"
-	"github.com/sabot-stream/sabot/internal/telemetry"
+	"github.com/sabot-stream/sabot/internal/control/telemetry"
+	"github.com/sabot-stream/sabot/internal/storage/metered"
 )
 
 func TestCost(t *testing.T) {

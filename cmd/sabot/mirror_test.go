@@ -11,7 +11,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sabot-stream/sabot/internal/clock"
+	"github.com/sabot-stream/sabot/internal/base/clock"
 	"github.com/sabot-stream/sabot/internal/control/mirrors"
 	"github.com/sabot-stream/sabot/internal/testutil/mysqltest"
 	"github.com/sabot-stream/sabot/internal/testutil/servertest"

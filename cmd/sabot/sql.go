@@ -9,8 +9,8 @@ import (
 
 	"github.com/sabot-stream/sabot/cmd/internal/jobs"
 	"github.com/sabot-stream/sabot/connectors/all"
+	"github.com/sabot-stream/sabot/internal/base/memlimit"
 	"github.com/sabot-stream/sabot/internal/cli/sqlcmd"
-	"github.com/sabot-stream/sabot/internal/memlimit"
 )
 
 type sqlCmd struct {

@@ -12,7 +12,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors/option"
 	"github.com/sabot-stream/sabot/connectors/schemaformats"
 	"github.com/sabot-stream/sabot/formats/avro"
-	"github.com/sabot-stream/sabot/internal/frontend"
+	"github.com/sabot-stream/sabot/internal/sql/frontend"
 	"github.com/sabot-stream/sabot/jobfile"
 	"github.com/sabot-stream/sabot/objstore/mem"
 	"github.com/sabot-stream/sabot/run"

@@ -14,8 +14,8 @@ import (
 	"github.com/sabot-stream/sabot/arrow/text"
 	"github.com/sabot-stream/sabot/connectors/kafka"
 	"github.com/sabot-stream/sabot/formats"
+	"github.com/sabot-stream/sabot/internal/parser"
 	"github.com/sabot-stream/sabot/internal/sql/declared"
-	"github.com/sabot-stream/sabot/internal/sql/parser"
 	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
 )
 

@@ -13,8 +13,8 @@ import (
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/silence"
-	"github.com/sabot-stream/sabot/internal/objstore/readahead"
-	"github.com/sabot-stream/sabot/internal/remotefile"
+	"github.com/sabot-stream/sabot/internal/storage/readahead"
+	"github.com/sabot-stream/sabot/internal/storage/remotefile"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/bucketurl"
 )

@@ -8,7 +8,7 @@ import (
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/connectors"
-	"github.com/sabot-stream/sabot/internal/formats/jsonstream"
+	"github.com/sabot-stream/sabot/internal/codec/jsonstream"
 )
 
 // place is the byte offset and line number of a record in the decompressed text.

@@ -18,9 +18,9 @@ import (
 	"github.com/sabot-stream/sabot/arrow/text"
 	"github.com/sabot-stream/sabot/connectors/internal/conform"
 	"github.com/sabot-stream/sabot/formats"
-	"github.com/sabot-stream/sabot/internal/arrow/uncleared"
-	"github.com/sabot-stream/sabot/internal/clock"
-	"github.com/sabot-stream/sabot/internal/parquet"
+	"github.com/sabot-stream/sabot/internal/base/clock"
+	"github.com/sabot-stream/sabot/internal/codec/parquet"
+	"github.com/sabot-stream/sabot/internal/rows/uncleared"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/bucketurl"
 )

@@ -14,7 +14,7 @@ import (
 
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/formats"
-	"github.com/sabot-stream/sabot/internal/formats/jsonstream"
+	"github.com/sabot-stream/sabot/internal/codec/jsonstream"
 )
 
 const (

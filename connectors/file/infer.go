@@ -15,7 +15,7 @@ import (
 	"github.com/sabot-stream/sabot/arrow/text"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/formats"
-	"github.com/sabot-stream/sabot/internal/formats/infer"
+	"github.com/sabot-stream/sabot/internal/codec/infer"
 )
 
 // Inputs of up to fullScanBytes in total are scanned completely. Larger inputs are sampled in

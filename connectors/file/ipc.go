@@ -13,7 +13,7 @@ import (
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/internal/conform"
-	"github.com/sabot-stream/sabot/internal/parquet/arrowcheck"
+	"github.com/sabot-stream/sabot/internal/codec/parquet/arrowcheck"
 )
 
 // arrowFile is an Arrow IPC file or stream.

@@ -7,7 +7,7 @@ import (
 	"io"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/internal/remotefile"
+	"github.com/sabot-stream/sabot/internal/storage/remotefile"
 	"github.com/sabot-stream/sabot/objstore"
 )
 

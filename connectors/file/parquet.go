@@ -11,8 +11,8 @@ import (
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/internal/conform"
-	"github.com/sabot-stream/sabot/internal/parquet"
-	"github.com/sabot-stream/sabot/internal/parquet/arrowcheck"
+	"github.com/sabot-stream/sabot/internal/codec/parquet"
+	"github.com/sabot-stream/sabot/internal/codec/parquet/arrowcheck"
 )
 
 // parquetReader adapts a parquet.Scanner to connectors.Reader. Its position is a row count.

@@ -20,11 +20,11 @@ import (
 	"github.com/sabot-stream/sabot/connectors/file"
 	"github.com/sabot-stream/sabot/connectors/silence"
 	"github.com/sabot-stream/sabot/formats/avro"
-	"github.com/sabot-stream/sabot/internal/remotefile"
+	"github.com/sabot-stream/sabot/internal/storage/remotefile"
+	"github.com/sabot-stream/sabot/internal/testutil/fault"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/bucketurl"
-	"github.com/sabot-stream/sabot/objstore/fault"
 	"github.com/sabot-stream/sabot/objstore/mem"
 )
 

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/sabot-stream/sabot/internal/clock"
+	"github.com/sabot-stream/sabot/internal/base/clock"
 )
 
 const (

@@ -18,8 +18,8 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/formats"
 	"github.com/sabot-stream/sabot/internal/base/dryrun"
-	"github.com/sabot-stream/sabot/internal/formats/jsonstream"
-	"github.com/sabot-stream/sabot/internal/parquet"
+	"github.com/sabot-stream/sabot/internal/codec/jsonstream"
+	"github.com/sabot-stream/sabot/internal/codec/parquet"
 )
 
 // Source reads Parquet, Arrow IPC, Avro, CSV, JSON or plain text files. Only URL is required.

@@ -18,7 +18,7 @@ import (
 	"github.com/sabot-stream/sabot/formats"
 	"github.com/sabot-stream/sabot/formats/debezium"
 	"github.com/sabot-stream/sabot/internal/base"
-	"github.com/sabot-stream/sabot/internal/formats/jsonstream"
+	"github.com/sabot-stream/sabot/internal/codec/jsonstream"
 )
 
 // textReader reads CSV, JSON or plain lines. Its position is a cursor.

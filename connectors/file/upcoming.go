@@ -7,7 +7,7 @@ import (
 
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/silence"
-	"github.com/sabot-stream/sabot/internal/objstore/readahead"
+	"github.com/sabot-stream/sabot/internal/storage/readahead"
 	"github.com/sabot-stream/sabot/objstore"
 )
 

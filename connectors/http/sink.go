@@ -23,7 +23,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors/silence"
 	"github.com/sabot-stream/sabot/formats"
 	"github.com/sabot-stream/sabot/internal/base/dryrun"
-	"github.com/sabot-stream/sabot/internal/redirect"
+	"github.com/sabot-stream/sabot/internal/base/redirect"
 )
 
 // Sink sends each output as sequential POST requests. Delivery is at least once, and a retried

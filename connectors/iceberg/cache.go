@@ -12,7 +12,7 @@ import (
 
 	"github.com/sabot-stream/sabot/connectors/iceberg/internal/lake"
 	"github.com/sabot-stream/sabot/connectors/iceberg/internal/scan"
-	"github.com/sabot-stream/sabot/internal/arrow/rowkey"
+	"github.com/sabot-stream/sabot/internal/rows/rowkey"
 )
 
 // fileCache keeps what a sink has read from files, which are immutable. It is safe for concurrent use.

@@ -16,7 +16,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors/iceberg/internal/scan"
 	"github.com/sabot-stream/sabot/connectors/internal/endprobe"
 	"github.com/sabot-stream/sabot/connectors/silence"
-	"github.com/sabot-stream/sabot/internal/clock"
+	"github.com/sabot-stream/sabot/internal/base/clock"
 	"github.com/sabot-stream/sabot/objstore"
 )
 

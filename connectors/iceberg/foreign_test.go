@@ -16,7 +16,7 @@ import (
 
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/iceberg/internal/lake"
-	"github.com/sabot-stream/sabot/internal/parquet"
+	"github.com/sabot-stream/sabot/internal/codec/parquet"
 )
 
 // appendWithArrow commits rows, given as a JSON array, in a file that Sabot's writer has not

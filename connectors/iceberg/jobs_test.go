@@ -25,9 +25,9 @@ import (
 	"github.com/sabot-stream/sabot/connectors/conntest"
 	"github.com/sabot-stream/sabot/connectors/datagen"
 	"github.com/sabot-stream/sabot/connectors/iceberg/internal/lake"
-	"github.com/sabot-stream/sabot/internal/clock"
+	"github.com/sabot-stream/sabot/internal/base/clock"
+	_ "github.com/sabot-stream/sabot/internal/base/nosubstrait" // as in Sabot's programs
 	"github.com/sabot-stream/sabot/internal/control/savepoint"
-	_ "github.com/sabot-stream/sabot/internal/nosubstrait" // as in Sabot's programs
 	"github.com/sabot-stream/sabot/internal/testutil/freeport"
 	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"

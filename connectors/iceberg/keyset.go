@@ -9,7 +9,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/decimal128"
 	ice "github.com/apache/iceberg-go"
 
-	"github.com/sabot-stream/sabot/internal/arrow/rowkey"
+	"github.com/sabot-stream/sabot/internal/rows/rowkey"
 )
 
 // keySet is an immutable set of encoded keys.

@@ -21,7 +21,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/iceberg/internal/lake"
 	"github.com/sabot-stream/sabot/connectors/iceberg/internal/scan"
-	"github.com/sabot-stream/sabot/internal/parquet"
+	"github.com/sabot-stream/sabot/internal/codec/parquet"
 	"github.com/sabot-stream/sabot/objstore/mem"
 	"github.com/sabot-stream/sabot/run"
 )

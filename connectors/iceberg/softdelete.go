@@ -16,7 +16,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors/iceberg/internal/lake"
 	"github.com/sabot-stream/sabot/connectors/iceberg/internal/scan"
 	"github.com/sabot-stream/sabot/connectors/internal/mirroring"
-	"github.com/sabot-stream/sabot/internal/arrow/rowkey"
+	"github.com/sabot-stream/sabot/internal/rows/rowkey"
 )
 
 // A mirror may keep the rows that are deleted or truncated; see connectors.MirrorChanges. Files are immutable, so the

@@ -22,9 +22,9 @@ import (
 	"github.com/sabot-stream/sabot/connectors/iceberg/internal/scan"
 	"github.com/sabot-stream/sabot/connectors/internal/mirroring"
 	"github.com/sabot-stream/sabot/formats"
-	"github.com/sabot-stream/sabot/internal/arrow/rowkey"
 	"github.com/sabot-stream/sabot/internal/base"
-	"github.com/sabot-stream/sabot/internal/clock"
+	"github.com/sabot-stream/sabot/internal/base/clock"
+	"github.com/sabot-stream/sabot/internal/rows/rowkey"
 )
 
 // staging writes the data files of one output. An output may exceed memory, so its rows are sorted and

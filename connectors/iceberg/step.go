@@ -14,7 +14,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/iceberg/internal/lake"
 	"github.com/sabot-stream/sabot/connectors/iceberg/internal/scan"
-	"github.com/sabot-stream/sabot/internal/clock"
+	"github.com/sabot-stream/sabot/internal/base/clock"
 )
 
 // openAhead is the number of files that a follower opens in advance. A step has one split, so nothing else

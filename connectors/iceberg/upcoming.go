@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/sabot-stream/sabot/connectors/iceberg/internal/lake"
-	"github.com/sabot-stream/sabot/internal/objstore/readahead"
+	"github.com/sabot-stream/sabot/internal/storage/readahead"
 )
 
 // maxUpcomingFiles is how far a reader looks for small files to download while it decodes another.

@@ -17,7 +17,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors/iceberg/internal/lake"
 	"github.com/sabot-stream/sabot/connectors/iceberg/internal/scan"
 	"github.com/sabot-stream/sabot/connectors/internal/conform"
-	"github.com/sabot-stream/sabot/internal/arrow/rowkey"
+	"github.com/sabot-stream/sabot/internal/rows/rowkey"
 )
 
 // upsert finds the rows that the keys of one output replace or delete.

@@ -14,8 +14,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/sabot-stream/sabot/connectors/iceberg/internal/lake"
-	"github.com/sabot-stream/sabot/internal/arrow/uncleared"
-	"github.com/sabot-stream/sabot/internal/parquet"
+	"github.com/sabot-stream/sabot/internal/codec/parquet"
+	"github.com/sabot-stream/sabot/internal/rows/uncleared"
 )
 
 // fileWriter writes data files, one for each partition at a time. Files are in memory until they are

@@ -22,8 +22,8 @@ import (
 	"github.com/sabot-stream/sabot/connectors/internal/metadata"
 	"github.com/sabot-stream/sabot/formats"
 	"github.com/sabot-stream/sabot/formats/compression"
+	"github.com/sabot-stream/sabot/internal/base/clock"
 	"github.com/sabot-stream/sabot/internal/base/dryrun"
-	"github.com/sabot-stream/sabot/internal/clock"
 )
 
 // Metadata columns that a Source adds.

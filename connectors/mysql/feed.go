@@ -16,7 +16,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors/mysql/internal/column"
 	"github.com/sabot-stream/sabot/connectors/mysql/internal/server"
 	"github.com/sabot-stream/sabot/internal/base"
-	"github.com/sabot-stream/sabot/internal/clock"
+	"github.com/sabot-stream/sabot/internal/base/clock"
 )
 
 var wall = clock.Real()

@@ -12,7 +12,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/types"
-	"github.com/sabot-stream/sabot/internal/sql/parser"
+	"github.com/sabot-stream/sabot/internal/parser"
 )
 
 // Value is a [Node] that is being decoded. If a conversion fails, it reports the error to the

@@ -18,7 +18,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors/internal/endprobe"
 	"github.com/sabot-stream/sabot/connectors/internal/ledger"
 	"github.com/sabot-stream/sabot/connectors/silence"
-	"github.com/sabot-stream/sabot/internal/clock"
+	"github.com/sabot-stream/sabot/internal/base/clock"
 )
 
 // wall is the clock for network deadlines.

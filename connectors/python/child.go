@@ -13,7 +13,7 @@ import (
 
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base"
-	"github.com/sabot-stream/sabot/internal/udf/python"
+	"github.com/sabot-stream/sabot/internal/operators/python"
 )
 
 // handler is a class with its arguments.

@@ -1,6 +1,6 @@
 // Package python is the connector whose sources and sinks are classes in Python. Only SQL has it.
 //
-// The class, called the handler, runs in the child processes of package internal/udf/python. Each
+// The class, called the handler, runs in the child processes of package internal/operators/python. Each
 // open split has a child, and so do each sink and the discovery of a source's splits. A child makes
 // one call at a time. docs/connectors/python.md has the contract of a handler.
 //

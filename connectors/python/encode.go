@@ -13,7 +13,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/internal/conform"
 	"github.com/sabot-stream/sabot/internal/expr/jsontext"
-	"github.com/sabot-stream/sabot/internal/udf/python"
+	"github.com/sabot-stream/sabot/internal/operators/python"
 )
 
 // encodeRows returns the shape of a row, and a JSON array with the values of each column.

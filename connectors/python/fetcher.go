@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot/connectors"
-	"github.com/sabot-stream/sabot/internal/clock"
+	"github.com/sabot-stream/sabot/internal/base/clock"
 )
 
 // fetcher is the goroutine that calls the handler for one split, and retries its failures.

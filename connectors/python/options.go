@@ -8,7 +8,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/option"
 	"github.com/sabot-stream/sabot/internal/base/secret"
-	"github.com/sabot-stream/sabot/internal/udf/python"
+	"github.com/sabot-stream/sabot/internal/operators/python"
 )
 
 // Name is the name of the connector.

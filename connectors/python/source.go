@@ -14,7 +14,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/base/dryrun"
-	"github.com/sabot-stream/sabot/internal/udf/python"
+	"github.com/sabot-stream/sabot/internal/operators/python"
 )
 
 // source reads the rows that a handler yields.

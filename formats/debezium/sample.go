@@ -14,8 +14,8 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/formats"
 	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/codec/infer"
 	"github.com/sabot-stream/sabot/internal/expr/jsontext"
-	"github.com/sabot-stream/sabot/internal/formats/infer"
 )
 
 // sample accumulates evidence from JSON messages.

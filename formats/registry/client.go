@@ -22,7 +22,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/base/dryrun"
 	"github.com/sabot-stream/sabot/internal/base/oauth"
-	"github.com/sabot-stream/sabot/internal/redirect"
+	"github.com/sabot-stream/sabot/internal/base/redirect"
 )
 
 // Client is a Registry with Confluent's API. Only URL is required. It must not be copied. Errors are of

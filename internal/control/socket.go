@@ -15,7 +15,7 @@ import (
 	"google.golang.org/grpc"
 
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/internal/clock"
+	"github.com/sabot-stream/sabot/internal/base/clock"
 	"github.com/sabot-stream/sabot/internal/control/pb"
 )
 

@@ -3,7 +3,7 @@ package control
 import (
 	"context"
 
-	"github.com/sabot-stream/sabot/internal/clock"
+	"github.com/sabot-stream/sabot/internal/base/clock"
 	"github.com/sabot-stream/sabot/internal/control/pb"
 	"github.com/sabot-stream/sabot/internal/coord"
 )

@@ -3,7 +3,7 @@
 //
 // Machine makes all decisions. Like etcd's raft package, it is a deterministic state machine
 // without I/O: messages and time go in, and Ready returns the actions to perform. Driver performs
-// them in production, and internal/sim under fault injection.
+// them in production, and test/engine/sim under fault injection.
 //
 // # From a barrier to a committed manifest
 //
@@ -32,6 +32,6 @@
 //   - An object is deleted only after a commit has made it collectable.
 //   - A failed commit ends the term, because the write may still take effect.
 //
-// The package never reads state or rows. Leader election is in internal/objstore/lease, and the gRPC
+// The package never reads state or rows. Leader election is in internal/storage/lease, and the gRPC
 // transport in internal/control; NewPipe connects a worker in the same process.
 package coord

@@ -8,15 +8,15 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot/checkpoint"
-	"github.com/sabot-stream/sabot/internal/clock"
+	"github.com/sabot-stream/sabot/internal/base/clock"
 	"github.com/sabot-stream/sabot/internal/control"
 	"github.com/sabot-stream/sabot/internal/control/fresh"
 	"github.com/sabot-stream/sabot/internal/control/health"
 	"github.com/sabot-stream/sabot/internal/control/mirrors"
+	"github.com/sabot-stream/sabot/internal/control/telemetry"
 	"github.com/sabot-stream/sabot/internal/coord"
 	"github.com/sabot-stream/sabot/internal/node/autoscale"
-	"github.com/sabot-stream/sabot/internal/objstore/metered"
-	"github.com/sabot-stream/sabot/internal/telemetry"
+	"github.com/sabot-stream/sabot/internal/storage/metered"
 	"github.com/sabot-stream/sabot/internal/web"
 	"github.com/sabot-stream/sabot/internal/worker"
 )

@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/sabot-stream/sabot/internal/objstore/diskcache"
+	"github.com/sabot-stream/sabot/internal/storage/diskcache"
 	"github.com/sabot-stream/sabot/objstore"
 )
 

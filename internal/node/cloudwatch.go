@@ -9,9 +9,9 @@ import (
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/internal/control/mirrors"
+	"github.com/sabot-stream/sabot/internal/control/telemetry/cloudwatch"
 	"github.com/sabot-stream/sabot/internal/coord"
 	"github.com/sabot-stream/sabot/internal/node/autoscale"
-	"github.com/sabot-stream/sabot/internal/telemetry/cloudwatch"
 )
 
 // reportInterval ensures a data point in each minute, which is the period of CloudWatch alarms.

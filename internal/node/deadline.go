@@ -7,7 +7,7 @@ import (
 
 	"github.com/sabot-stream/sabot/internal/coord"
 	"github.com/sabot-stream/sabot/internal/node/autoscale"
-	"github.com/sabot-stream/sabot/internal/udf"
+	"github.com/sabot-stream/sabot/internal/plan/udf"
 )
 
 const (

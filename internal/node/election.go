@@ -9,7 +9,7 @@ import (
 
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/control"
-	"github.com/sabot-stream/sabot/internal/objstore/lease"
+	"github.com/sabot-stream/sabot/internal/storage/lease"
 	"github.com/sabot-stream/sabot/objstore"
 )
 

@@ -6,10 +6,10 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/sabot-stream/sabot/internal/clock"
+	"github.com/sabot-stream/sabot/internal/base/clock"
 	"github.com/sabot-stream/sabot/internal/control"
 	"github.com/sabot-stream/sabot/internal/coord"
-	"github.com/sabot-stream/sabot/internal/objstore/lease"
+	"github.com/sabot-stream/sabot/internal/storage/lease"
 	"github.com/sabot-stream/sabot/objstore"
 )
 

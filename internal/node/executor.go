@@ -6,9 +6,9 @@ import (
 
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/base"
-	"github.com/sabot-stream/sabot/internal/objstore/diskcache"
-	"github.com/sabot-stream/sabot/internal/objstore/fetch"
 	"github.com/sabot-stream/sabot/internal/planner"
+	"github.com/sabot-stream/sabot/internal/storage/diskcache"
+	"github.com/sabot-stream/sabot/internal/storage/fetch"
 	"github.com/sabot-stream/sabot/internal/worker"
 )
 

@@ -7,8 +7,8 @@ import (
 	"sync"
 	"syscall"
 
-	"github.com/sabot-stream/sabot/internal/arrow/uncleared"
-	"github.com/sabot-stream/sabot/internal/memlimit"
+	"github.com/sabot-stream/sabot/internal/base/memlimit"
+	"github.com/sabot-stream/sabot/internal/rows/uncleared"
 )
 
 // The bounds on the size of the heap region that uses huge pages. It is not resident until used.

@@ -7,9 +7,9 @@ import (
 
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/control/health"
-	"github.com/sabot-stream/sabot/internal/fanout"
+	"github.com/sabot-stream/sabot/internal/node/fanout"
+	"github.com/sabot-stream/sabot/internal/plan/udf"
 	"github.com/sabot-stream/sabot/internal/startup"
-	"github.com/sabot-stream/sabot/internal/udf"
 	"github.com/sabot-stream/sabot/internal/worker"
 )
 

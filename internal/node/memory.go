@@ -4,9 +4,9 @@ import (
 	"os"
 	"runtime/debug"
 
-	"github.com/sabot-stream/sabot/internal/clock"
-	"github.com/sabot-stream/sabot/internal/memlimit"
-	"github.com/sabot-stream/sabot/internal/objstore/readahead"
+	"github.com/sabot-stream/sabot/internal/base/clock"
+	"github.com/sabot-stream/sabot/internal/base/memlimit"
+	"github.com/sabot-stream/sabot/internal/storage/readahead"
 )
 
 // stateFraction is the part of --memory, minus programBytes, that is available to keyed state. The

@@ -9,8 +9,8 @@ import (
 
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/base/secret"
-	"github.com/sabot-stream/sabot/internal/objstore/metered"
-	"github.com/sabot-stream/sabot/internal/telemetry"
+	"github.com/sabot-stream/sabot/internal/control/telemetry"
+	"github.com/sabot-stream/sabot/internal/storage/metered"
 	"github.com/sabot-stream/sabot/internal/web"
 	"github.com/sabot-stream/sabot/objstore"
 )

@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot/internal/coord"
-	"github.com/sabot-stream/sabot/internal/objstore/lease"
 	"github.com/sabot-stream/sabot/internal/startup"
+	"github.com/sabot-stream/sabot/internal/storage/lease"
 	"github.com/sabot-stream/sabot/internal/worker"
 )
 

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/internal/fanout"
+	"github.com/sabot-stream/sabot/internal/node/fanout"
 	"github.com/sabot-stream/sabot/internal/startup"
 	"github.com/sabot-stream/sabot/internal/worker"
 )

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot/internal/control/fresh"
+	"github.com/sabot-stream/sabot/internal/control/verify"
 	"github.com/sabot-stream/sabot/internal/startup"
-	"github.com/sabot-stream/sabot/internal/verify"
 	"github.com/sabot-stream/sabot/view"
 )
 

@@ -9,7 +9,7 @@ import (
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/internal/expr/kernel"
 	"github.com/sabot-stream/sabot/internal/plan"
-	"github.com/sabot-stream/sabot/internal/udf"
+	"github.com/sabot-stream/sabot/internal/plan/udf"
 )
 
 // fieldMask selects parts of a value, for nested schema pruning. It applies to the elements of a

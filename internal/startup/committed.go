@@ -12,10 +12,10 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
-	"github.com/sabot-stream/sabot/internal/arrow/schemacodec"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/planner"
+	"github.com/sabot-stream/sabot/internal/rows/schemacodec"
 )
 
 // CommittedPlan returns the plan of a manifest. It has no connectors and no functions.

@@ -13,8 +13,8 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/plan"
+	"github.com/sabot-stream/sabot/internal/plan/udf"
 	"github.com/sabot-stream/sabot/internal/planner"
-	"github.com/sabot-stream/sabot/internal/udf"
 )
 
 // DescribeNew returns the input as a new run would see it. It needs no bucket.

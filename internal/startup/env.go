@@ -11,10 +11,10 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
-	"github.com/sabot-stream/sabot/internal/clock"
-	"github.com/sabot-stream/sabot/internal/mirror"
-	"github.com/sabot-stream/sabot/internal/ownership"
+	"github.com/sabot-stream/sabot/internal/base/clock"
 	"github.com/sabot-stream/sabot/internal/plan"
+	"github.com/sabot-stream/sabot/internal/plan/mirror"
+	"github.com/sabot-stream/sabot/internal/startup/ownership"
 )
 
 // Job is the program's side of a start.

@@ -9,8 +9,8 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base/dryrun"
 	"github.com/sabot-stream/sabot/internal/edit"
-	"github.com/sabot-stream/sabot/internal/outline"
 	"github.com/sabot-stream/sabot/internal/plan"
+	"github.com/sabot-stream/sabot/internal/plan/outline"
 	"github.com/sabot-stream/sabot/internal/planner"
 )
 

@@ -11,7 +11,7 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base"
-	"github.com/sabot-stream/sabot/internal/clientview"
+	"github.com/sabot-stream/sabot/internal/control/clientview"
 	"github.com/sabot-stream/sabot/internal/control/repair"
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/planner"

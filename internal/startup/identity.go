@@ -9,7 +9,7 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
-	"github.com/sabot-stream/sabot/internal/arrow/schemacodec"
+	"github.com/sabot-stream/sabot/internal/rows/schemacodec"
 )
 
 // Every start compares the connectors' identities with the recorded identities; see

@@ -16,9 +16,9 @@ import (
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/base/dryrun"
 	"github.com/sabot-stream/sabot/internal/base/secret"
-	"github.com/sabot-stream/sabot/internal/changecodec"
-	"github.com/sabot-stream/sabot/internal/mirror"
+	"github.com/sabot-stream/sabot/internal/codec/changecodec"
 	"github.com/sabot-stream/sabot/internal/plan"
+	"github.com/sabot-stream/sabot/internal/plan/mirror"
 )
 
 // A mirror may have thousands of destinations, so a start checks only those to which it begins a copy. The

@@ -10,10 +10,10 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
-	"github.com/sabot-stream/sabot/internal/arrow/schemacodec"
 	"github.com/sabot-stream/sabot/internal/edit"
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/planner"
+	"github.com/sabot-stream/sabot/internal/rows/schemacodec"
 )
 
 // resume continues old, with the same graph or a changed one.

@@ -11,10 +11,10 @@ import (
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/checkpoint"
-	"github.com/sabot-stream/sabot/internal/arrow/schemacodec"
 	"github.com/sabot-stream/sabot/internal/base/secret"
 	"github.com/sabot-stream/sabot/internal/expr/strfunc"
 	"github.com/sabot-stream/sabot/internal/plan"
+	"github.com/sabot-stream/sabot/internal/rows/schemacodec"
 	"github.com/sabot-stream/sabot/view"
 )
 

@@ -13,8 +13,8 @@ import (
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/base/clock"
 	"github.com/sabot-stream/sabot/internal/base/secret"
-	"github.com/sabot-stream/sabot/internal/clock"
 	controlpb "github.com/sabot-stream/sabot/internal/control/pb"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/view"

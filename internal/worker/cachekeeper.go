@@ -5,7 +5,7 @@ import (
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/internal/objstore/fetch"
+	"github.com/sabot-stream/sabot/internal/storage/fetch"
 )
 
 // cacheKeeper makes the disk cache follow the state of a group. It evicts garbage, which is newer than the

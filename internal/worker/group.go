@@ -12,8 +12,8 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/base"
-	"github.com/sabot-stream/sabot/internal/exchange"
-	"github.com/sabot-stream/sabot/internal/memlimit"
+	"github.com/sabot-stream/sabot/internal/base/memlimit"
+	"github.com/sabot-stream/sabot/internal/worker/exchange"
 	"github.com/sabot-stream/sabot/internal/worker/lane"
 )
 

@@ -12,9 +12,9 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
-	"github.com/sabot-stream/sabot/internal/arrow/rowkey"
-	"github.com/sabot-stream/sabot/internal/arrow/schemacodec"
 	"github.com/sabot-stream/sabot/internal/operators/changelog"
+	"github.com/sabot-stream/sabot/internal/rows/rowkey"
+	"github.com/sabot-stream/sabot/internal/rows/schemacodec"
 	"github.com/sabot-stream/sabot/internal/worker/compaction"
 	"github.com/sabot-stream/sabot/objstate"
 )

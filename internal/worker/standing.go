@@ -10,7 +10,7 @@ import (
 	"slices"
 
 	"github.com/sabot-stream/sabot/connectors"
-	"github.com/sabot-stream/sabot/internal/deadletter"
+	"github.com/sabot-stream/sabot/internal/storage/deadletter"
 )
 
 // A refusal stands once its dead letter is durable, even if the destination is repaired before the

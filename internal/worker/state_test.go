@@ -6,8 +6,8 @@ import (
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/internal/base"
-	"github.com/sabot-stream/sabot/internal/objstore/diskcache"
-	"github.com/sabot-stream/sabot/internal/objstore/fetch"
+	"github.com/sabot-stream/sabot/internal/storage/diskcache"
+	"github.com/sabot-stream/sabot/internal/storage/fetch"
 	"github.com/sabot-stream/sabot/objstate"
 	"github.com/sabot-stream/sabot/objstore/mem"
 )

@@ -7,7 +7,7 @@ import (
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/internal/viewlog"
+	"github.com/sabot-stream/sabot/internal/storage/viewlog"
 	"github.com/sabot-stream/sabot/internal/worker/pack"
 	"github.com/sabot-stream/sabot/objstore"
 )

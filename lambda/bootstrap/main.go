@@ -5,7 +5,7 @@ package main
 import (
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/connectors/all"
-	_ "github.com/sabot-stream/sabot/internal/nosubstrait" // for a fast start
+	_ "github.com/sabot-stream/sabot/internal/base/nosubstrait" // for a fast start
 	"github.com/sabot-stream/sabot/jobfile"
 	"github.com/sabot-stream/sabot/lambda"
 	"github.com/sabot-stream/sabot/run"

@@ -1,6 +1,6 @@
 package segment
 
-import "github.com/sabot-stream/sabot/internal/arrow/uncleared"
+import "github.com/sabot-stream/sabot/internal/rows/uncleared"
 
 // rowArena is a bump allocator for packed rows. The garbage collector frees a block once none of
 // its rows is referenced, so a few long-lived rows could retain many blocks. When more than half of

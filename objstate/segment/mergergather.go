@@ -4,7 +4,7 @@ import (
 	"encoding/binary"
 	"slices"
 
-	"github.com/sabot-stream/sabot/internal/arrow/uncleared"
+	"github.com/sabot-stream/sabot/internal/rows/uncleared"
 )
 
 // Gather replaces the rows of to with copies of the rows at some positions. All inputs must have the

@@ -4,7 +4,7 @@ import (
 	"math/bits"
 	"slices"
 
-	"github.com/sabot-stream/sabot/internal/arrow/uncleared"
+	"github.com/sabot-stream/sabot/internal/rows/uncleared"
 )
 
 const (

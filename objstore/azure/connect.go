@@ -10,7 +10,7 @@ import (
 	"github.com/Azure/azure-sdk-for-go/sdk/storage/azblob/container"
 	"gocloud.dev/blob/azureblob"
 
-	"github.com/sabot-stream/sabot/internal/redirect"
+	"github.com/sabot-stream/sabot/internal/base/redirect"
 )
 
 // connect returns a client that sends each request once. It selects the credentials as package azureblob

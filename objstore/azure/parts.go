@@ -10,7 +10,7 @@ import (
 	azureblobs "github.com/Azure/azure-sdk-for-go/sdk/storage/azblob/blob"
 	"github.com/Azure/azure-sdk-for-go/sdk/storage/azblob/blockblob"
 
-	"github.com/sabot-stream/sabot/internal/clock"
+	"github.com/sabot-stream/sabot/internal/base/clock"
 	"github.com/sabot-stream/sabot/objstore/internal/gocloud"
 )
 

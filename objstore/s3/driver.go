@@ -10,7 +10,7 @@ import (
 
 	"github.com/minio/minio-go/v7"
 
-	"github.com/sabot-stream/sabot/internal/arrow/uncleared"
+	"github.com/sabot-stream/sabot/internal/rows/uncleared"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/internal/httpstore"
 )

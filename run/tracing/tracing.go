@@ -37,8 +37,8 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/base"
-	"github.com/sabot-stream/sabot/internal/objstore/metered"
-	"github.com/sabot-stream/sabot/internal/redirect"
+	"github.com/sabot-stream/sabot/internal/base/redirect"
+	"github.com/sabot-stream/sabot/internal/storage/metered"
 	"github.com/sabot-stream/sabot/run"
 )
 

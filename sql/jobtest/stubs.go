@@ -3,7 +3,7 @@ package jobtest
 import (
 	"strings"
 
-	"github.com/sabot-stream/sabot/internal/sql/parser"
+	"github.com/sabot-stream/sabot/internal/parser"
 	"github.com/sabot-stream/sabot/internal/sql/slt"
 )
 

@@ -18,9 +18,9 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/arrow/types"
-	"github.com/sabot-stream/sabot/internal/clock"
+	"github.com/sabot-stream/sabot/internal/base/clock"
+	"github.com/sabot-stream/sabot/internal/parser"
 	"github.com/sabot-stream/sabot/internal/sql/backend"
-	"github.com/sabot-stream/sabot/internal/sql/parser"
 	"github.com/sabot-stream/sabot/internal/sql/pgtypes"
 	"github.com/sabot-stream/sabot/sql"
 )

@@ -4,7 +4,7 @@ import (
 	"fmt"
 
 	"github.com/sabot-stream/sabot/arrow/sqlstate"
-	"github.com/sabot-stream/sabot/internal/sql/parser"
+	"github.com/sabot-stream/sabot/internal/parser"
 )
 
 // maxMessage limits the bytes of a message from a client that has logged in.

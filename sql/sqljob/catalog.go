@@ -12,14 +12,14 @@ import (
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/connectors"
-	"github.com/sabot-stream/sabot/internal/arrow/schemacodec"
-	"github.com/sabot-stream/sabot/internal/eventtime"
+	"github.com/sabot-stream/sabot/internal/parser"
 	"github.com/sabot-stream/sabot/internal/plan"
+	"github.com/sabot-stream/sabot/internal/plan/eventtime"
 	"github.com/sabot-stream/sabot/internal/planner"
+	"github.com/sabot-stream/sabot/internal/rows/schemacodec"
 	"github.com/sabot-stream/sabot/internal/sql/algebra"
 	"github.com/sabot-stream/sabot/internal/sql/binder"
 	"github.com/sabot-stream/sabot/internal/sql/declared"
-	"github.com/sabot-stream/sabot/internal/sql/parser"
 )
 
 // catalog is the binder.Catalog of one revision.

@@ -3,8 +3,8 @@ package sqljob
 import (
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/connectors/option"
+	"github.com/sabot-stream/sabot/internal/parser"
 	"github.com/sabot-stream/sabot/internal/sql/declared"
-	"github.com/sabot-stream/sabot/internal/sql/parser"
 )
 
 // ParseWithFakes is like Parse, but replaces all sources and sinks, and leaves undefined variables as they

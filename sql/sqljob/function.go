@@ -16,10 +16,10 @@ import (
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/arrow/vector"
 	"github.com/sabot-stream/sabot/internal/expr/kernel"
+	"github.com/sabot-stream/sabot/internal/parser"
+	"github.com/sabot-stream/sabot/internal/plan/udf"
 	"github.com/sabot-stream/sabot/internal/sql/binder"
 	"github.com/sabot-stream/sabot/internal/sql/declared"
-	"github.com/sabot-stream/sabot/internal/sql/parser"
-	"github.com/sabot-stream/sabot/internal/udf"
 )
 
 // Function makes a Go function callable from SQL, in all jobs of this process. Its parameters and its result

@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"github.com/sabot-stream/sabot/arrow/sqlstate"
+	"github.com/sabot-stream/sabot/internal/parser"
 	"github.com/sabot-stream/sabot/internal/plan"
-	"github.com/sabot-stream/sabot/internal/sql/parser"
 )
 
 // grants lists the nodes of the script's own syntax trees that may open a file or write to a table.

@@ -5,10 +5,10 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/sabot-stream/sabot/internal/parser"
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/planner"
 	"github.com/sabot-stream/sabot/internal/sql/declared"
-	"github.com/sabot-stream/sabot/internal/sql/parser"
 )
 
 // publishLateRows adds the sinks of the tables that windows name with late => table. They must follow the

@@ -6,10 +6,10 @@ import (
 	"slices"
 
 	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/internal/parser"
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/sql/algebra"
 	"github.com/sabot-stream/sabot/internal/sql/binder"
-	"github.com/sabot-stream/sabot/internal/sql/parser"
 )
 
 // Library makes the functions of CREATE FUNCTION available to expressions outside of SQL, as in a job file.

@@ -14,13 +14,13 @@ import (
 	"github.com/sabot-stream/sabot/connectors/option"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/expr/kernel"
-	"github.com/sabot-stream/sabot/internal/frontend"
-	"github.com/sabot-stream/sabot/internal/outline"
+	"github.com/sabot-stream/sabot/internal/parser"
 	"github.com/sabot-stream/sabot/internal/plan"
+	"github.com/sabot-stream/sabot/internal/plan/outline"
 	"github.com/sabot-stream/sabot/internal/planner"
 	"github.com/sabot-stream/sabot/internal/sql/binder"
 	"github.com/sabot-stream/sabot/internal/sql/declared"
-	"github.com/sabot-stream/sabot/internal/sql/parser"
+	"github.com/sabot-stream/sabot/internal/sql/frontend"
 	"github.com/sabot-stream/sabot/internal/sql/settings"
 )
 

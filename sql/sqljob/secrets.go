@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/sabot-stream/sabot/internal/parser"
 	"github.com/sabot-stream/sabot/internal/sql/binder"
-	"github.com/sabot-stream/sabot/internal/sql/parser"
 )
 
 // Whoever chooses the input of an expression can learn its constants from its results and errors.

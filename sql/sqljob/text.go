@@ -4,9 +4,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/sabot-stream/sabot/internal/parser"
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/sql/declared"
-	"github.com/sabot-stream/sabot/internal/sql/parser"
 )
 
 // storedText divides a script into the statements of its plan. It returns nil if the script has a

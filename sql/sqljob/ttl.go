@@ -5,9 +5,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/sabot-stream/sabot/internal/parser"
 	"github.com/sabot-stream/sabot/internal/sql/algebra"
 	"github.com/sabot-stream/sabot/internal/sql/declared"
-	"github.com/sabot-stream/sabot/internal/sql/parser"
 )
 
 // ttlSetting is a statement SET state_ttl. Unlike other settings, it applies only to the statements

@@ -15,8 +15,8 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot/checkpoint"
-	"github.com/sabot-stream/sabot/internal/clientview"
-	"github.com/sabot-stream/sabot/internal/clock"
+	"github.com/sabot-stream/sabot/internal/base/clock"
+	"github.com/sabot-stream/sabot/internal/control/clientview"
 	"github.com/sabot-stream/sabot/internal/control/savepoint"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/run"

@@ -22,7 +22,7 @@ import (
 	"github.com/sabot-stream/sabot/arrow/structs"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/callback"
-	"github.com/sabot-stream/sabot/internal/clock"
+	"github.com/sabot-stream/sabot/internal/base/clock"
 	"github.com/sabot-stream/sabot/internal/coord/scaling"
 	"github.com/sabot-stream/sabot/internal/node/autoscale"
 	"github.com/sabot-stream/sabot/internal/testutil/freeport"

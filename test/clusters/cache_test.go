@@ -10,10 +10,10 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot/checkpoint"
-	"github.com/sabot-stream/sabot/internal/clock"
+	"github.com/sabot-stream/sabot/internal/base/clock"
 	"github.com/sabot-stream/sabot/internal/node"
-	"github.com/sabot-stream/sabot/internal/objstore/diskcache"
-	"github.com/sabot-stream/sabot/internal/objstore/fetch"
+	"github.com/sabot-stream/sabot/internal/storage/diskcache"
+	"github.com/sabot-stream/sabot/internal/storage/fetch"
 	"github.com/sabot-stream/sabot/internal/testutil/runtest"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/objstore/mem"

@@ -17,9 +17,9 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/callback"
+	"github.com/sabot-stream/sabot/internal/testutil/fault"
 	"github.com/sabot-stream/sabot/internal/testutil/runtest"
 	"github.com/sabot-stream/sabot/jobfile"
-	"github.com/sabot-stream/sabot/objstore/fault"
 )
 
 // A job whose retractions pass a second shuffle uses all workers, and survives the loss of one.

@@ -16,9 +16,9 @@ import (
 	"github.com/sabot-stream/sabot/connectors/callback"
 	"github.com/sabot-stream/sabot/connectors/channel"
 	"github.com/sabot-stream/sabot/internal/coord"
+	"github.com/sabot-stream/sabot/internal/testutil/fault"
 	"github.com/sabot-stream/sabot/internal/testutil/golden"
 	"github.com/sabot-stream/sabot/internal/testutil/runtest"
-	"github.com/sabot-stream/sabot/objstore/fault"
 	"github.com/sabot-stream/sabot/objstore/mem"
 	"github.com/sabot-stream/sabot/run"
 )

@@ -8,7 +8,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/internal/clock"
+	"github.com/sabot-stream/sabot/internal/base/clock"
 	"github.com/sabot-stream/sabot/internal/control/savepoint"
 	"github.com/sabot-stream/sabot/internal/startup"
 	"github.com/sabot-stream/sabot/run"

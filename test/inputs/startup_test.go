@@ -14,7 +14,7 @@ import (
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/file"
-	"github.com/sabot-stream/sabot/internal/telemetry"
+	"github.com/sabot-stream/sabot/internal/control/telemetry"
 	"github.com/sabot-stream/sabot/internal/testutil/freeport"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/objstore/mem"

@@ -18,9 +18,9 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/internal/cli/verification"
 	"github.com/sabot-stream/sabot/internal/control/mirrors"
+	"github.com/sabot-stream/sabot/internal/control/verify"
 	"github.com/sabot-stream/sabot/internal/testutil/runtest"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
-	"github.com/sabot-stream/sabot/internal/verify"
 	"github.com/sabot-stream/sabot/run"
 )
 

@@ -12,7 +12,7 @@ import (
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/internal/cli/letters"
-	"github.com/sabot-stream/sabot/internal/deadletter"
+	"github.com/sabot-stream/sabot/internal/storage/deadletter"
 	"github.com/sabot-stream/sabot/internal/testutil/runtest"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/run"

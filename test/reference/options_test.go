@@ -73,7 +73,7 @@ func (c catalog) mirrorSinks() (sinks []option) {
 }
 
 func (s *source) catalog() (c catalog) {
-	const frontend = "internal/frontend"
+	const frontend = "internal/sql/frontend"
 	for _, call := range s.literalIn("connectors/all", "Connectors") {
 		roles := s.connector(s.function(call.(*ast.CallExpr).Fun))
 		c.sources = append(c.sources, roles["Source"]...)

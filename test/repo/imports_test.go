@@ -22,33 +22,33 @@ var layers = []struct {
 	name     string
 	packages []string
 }{
-	{"base", []string{"internal/base", "internal/clock", "internal/memlimit", "internal/redirect", "docs",
+	{"base", []string{"internal/base", "internal/base/clock", "internal/base/memlimit", "internal/base/redirect", "docs",
 		"connectors/silence"}},
-	{"data", []string{"arrow", "internal/arrow", "internal/expr", "internal/plan", "internal/sql/parser", "connectors",
-		"internal/changecodec", "internal/eventtime", "internal/mirror", "internal/hybrid", "connectors/rowhash"}},
-	{"storage", []string{"checkpoint", "objstate", "objstore", "timers", "formats", "internal/parquet",
-		"internal/formats", "internal/objstore", "internal/deadletter", "internal/viewlog", "internal/remotefile",
-		"internal/clientview"}},
-	{"operators", []string{"internal/edit", "internal/planner", "internal/operators", "internal/udf", "internal/outline"}},
-	{"runtime", []string{"internal/worker", "internal/coord", "internal/sim", "internal/control", "internal/telemetry",
-		"internal/exchange", "internal/fanout", "internal/startup", "internal/ownership", "internal/node",
-		"internal/verify", "internal/web", "view"}},
+	{"data", []string{"arrow", "internal/rows", "internal/expr", "internal/plan", "internal/parser", "connectors",
+		"internal/codec/changecodec", "internal/plan/eventtime", "internal/plan/mirror", "internal/plan/hybrid", "connectors/rowhash"}},
+	{"storage", []string{"checkpoint", "objstate", "objstore", "timers", "formats", "internal/codec/parquet",
+		"internal/codec", "internal/storage", "internal/storage/deadletter", "internal/storage/viewlog", "internal/storage/remotefile",
+		"internal/control/clientview"}},
+	{"operators", []string{"internal/edit", "internal/planner", "internal/operators", "internal/plan/udf", "internal/plan/outline"}},
+	{"runtime", []string{"internal/worker", "internal/coord", "test/engine/sim", "internal/control", "internal/control/telemetry",
+		"internal/worker/exchange", "internal/node/fanout", "internal/startup", "internal/startup/ownership", "internal/node",
+		"internal/control/verify", "internal/web", "view"}},
 	{"front ends", []string{"", "jobfile", "run", "connectors/", "sql", "internal/sql", "internal/cli",
-		"internal/frontend"}},
+		"internal/sql/frontend"}},
 	{"programs", []string{"cmd", "lambda", "examples", "sabottest", "bench", "localstack", "terraform", "test",
-		"internal/testutil", "internal/nosubstrait", "connectors/conntest", "connectors/all"}},
+		"internal/testutil", "internal/base/nosubstrait", "connectors/conntest", "connectors/all"}},
 }
 
 // restricted lists the packages that may import less than their layer allows. An entry covers subpackages.
 var restricted = map[string][]string{
 	// The coordinator handles manifests, never rows or state.
-	"internal/coord": {"internal/coord", "checkpoint", "objstore", "internal/objstore", "internal/plan", "connectors",
-		"internal/base", "internal/clock"},
+	"internal/coord": {"internal/coord", "checkpoint", "objstore", "internal/storage", "internal/plan", "connectors",
+		"internal/base", "internal/base/clock"},
 	// An oracle that shared code with the engine would also share its bugs.
 	"internal/testutil/oracle": {"internal/testutil/oracle"},
 	// The job builder does not link the engine.
-	"": {"arrow", "internal/plan", "connectors", "internal/base", "internal/udf", "internal/mirror",
-		"internal/outline", "internal/hybrid"},
+	"": {"arrow", "internal/plan", "connectors", "internal/base", "internal/plan/udf", "internal/plan/mirror",
+		"internal/plan/outline", "internal/plan/hybrid"},
 }
 
 // operatorLibraries are the only packages in internal/operators that their siblings may import.
@@ -139,12 +139,12 @@ func TestHeavyImports(t *testing.T) {
 	only := map[string][]string{
 		"github.com/alecthomas/kong": {"cmd/", "bench/cmd/", "internal/cli/"},
 		"github.com/apache/arrow-go/v18/parquet": {"connectors/file", "internal/testutil/oracle", "test/", "examples/", "bench/cmd/moreflights",
-			"internal/parquet", "connectors/iceberg"},
+			"internal/codec/parquet", "connectors/iceberg", "internal/testutil/deal"},
 		"github.com/klauspost/compress": {"formats/avro", "objstate/segment", "formats/compression", "connectors/file",
-			"connectors/mysql", "internal/parquet", "checkpoint"},
+			"connectors/mysql", "internal/codec/parquet", "checkpoint"},
 		"google.golang.org/protobuf": {"formats/protobuf", "checkpoint", "internal/edit", "internal/coord",
-			"internal/worker/compaction", "internal/worker", "internal/control", "internal/control/savepoint", "internal/sim",
-			"internal/fanout", "internal/startup", "internal/testutil/runtest", "cmd/sabot", "connectors/kinesis"},
+			"internal/worker/compaction", "internal/worker", "internal/control", "internal/control/savepoint", "test/engine/sim",
+			"internal/node/fanout", "internal/startup", "internal/testutil/runtest", "cmd/sabot", "connectors/kinesis"},
 		"github.com/jackc/pgx": {"connectors/postgres", "internal/testutil/servertest", "sql/server", "bench/lookups",
 			"bench/tpcc",
 			"bench/freshreads"},
@@ -155,7 +155,7 @@ func TestHeavyImports(t *testing.T) {
 		"github.com/reeflective":        {"internal/cli/sqlshell"},
 		"github.com/aws/aws-sdk-go-v2":  {"internal/base/awsauth", "connectors/kinesis", "connectors/iceberg"},
 		"github.com/aws/aws-lambda-go":  {"lambda"},
-		"github.com/google/flatbuffers": {"objstate/segment", "internal/parquet"},
+		"github.com/google/flatbuffers": {"objstate/segment", "internal/codec/parquet"},
 		"github.com/minio/minio-go":     {"objstore/s3", "internal/testutil/miniotest", "connectors/iceberg/internal"},
 		"gocloud.dev":                   {"objstore/gcs", "objstore/azure", "objstore/internal/gocloud"},
 		"cloud.google.com":              {"objstore/gcs"},
@@ -163,7 +163,7 @@ func TestHeavyImports(t *testing.T) {
 		"golang.org/x/oauth2":           {"objstore/gcs", "internal/base/oauth"},
 		"github.com/Azure":              {"objstore/azure"},
 		"google.golang.org/grpc":        {"internal/control"},
-		"github.com/prometheus":         {"internal/telemetry"},
+		"github.com/prometheus":         {"internal/control/telemetry"},
 		"go.opentelemetry.io":           {"run/tracing"},
 		"github.com/robfig/cron":        {"connectors/tick"},
 		"github.com/bufbuild":           {"formats/protobuf"},
@@ -193,7 +193,7 @@ func TestImportsOfAGoJobExcludeSQL(t *testing.T) {
 		t.Fatalf("go list: %v\n%s", err, out)
 	}
 	for _, pkg := range strings.Fields(string(out)) {
-		isCompiler := within(pkg, module+"/internal/sql") && pkg != module+"/internal/sql/parser"
+		isCompiler := within(pkg, module+"/internal/sql") && pkg != module+"/internal/parser"
 		if isCompiler || within(pkg, module+"/sql") || strings.Contains(pkg, "psql-wire") {
 			t.Errorf("a job without SQL links %s", pkg)
 		}

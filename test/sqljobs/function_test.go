@@ -18,7 +18,7 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/internal/clock"
+	"github.com/sabot-stream/sabot/internal/base/clock"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/jobfile"
 	"github.com/sabot-stream/sabot/objstore/mem"

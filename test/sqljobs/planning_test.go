@@ -12,7 +12,7 @@ import (
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/types"
-	"github.com/sabot-stream/sabot/internal/outline"
+	"github.com/sabot-stream/sabot/internal/plan/outline"
 	"github.com/sabot-stream/sabot/internal/startup"
 	"github.com/sabot-stream/sabot/run"
 	"github.com/sabot-stream/sabot/sql/sqljob"

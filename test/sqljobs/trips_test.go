@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/internal/testutil/fault"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/bucketurl"
-	"github.com/sabot-stream/sabot/objstore/fault"
 	"github.com/sabot-stream/sabot/objstore/mem"
 	"github.com/sabot-stream/sabot/run"
 	"github.com/sabot-stream/sabot/sql"

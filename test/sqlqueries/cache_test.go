@@ -5,7 +5,7 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/sabot-stream/sabot/objstore/fault"
+	"github.com/sabot-stream/sabot/internal/testutil/fault"
 	"github.com/sabot-stream/sabot/run"
 	"github.com/sabot-stream/sabot/sql"
 )

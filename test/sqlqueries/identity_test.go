@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/internal/clock"
+	"github.com/sabot-stream/sabot/internal/base/clock"
 	"github.com/sabot-stream/sabot/internal/control/savepoint"
 	"github.com/sabot-stream/sabot/run"
 	"github.com/sabot-stream/sabot/sql"

@@ -5,7 +5,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/sabot-stream/sabot/objstore/fault"
+	"github.com/sabot-stream/sabot/internal/testutil/fault"
 	. "github.com/sabot-stream/sabot/view"
 )
 

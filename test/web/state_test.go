@@ -5,8 +5,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/sabot-stream/sabot/internal/testutil/fault"
 	"github.com/sabot-stream/sabot/internal/web"
-	"github.com/sabot-stream/sabot/objstore/fault"
 )
 
 // Frequent requests must not postpone the refresh.

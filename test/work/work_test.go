@@ -17,9 +17,9 @@ import (
 	"testing/synctest"
 
 	"github.com/sabot-stream/sabot/internal/base/workcount"
+	"github.com/sabot-stream/sabot/internal/testutil/fault"
 	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
-	"github.com/sabot-stream/sabot/objstore/fault"
 	"github.com/sabot-stream/sabot/objstore/mem"
 	"github.com/sabot-stream/sabot/run"
 )

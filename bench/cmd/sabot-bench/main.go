@@ -14,8 +14,8 @@ import (
 
 	"github.com/alecthomas/kong"
 
+	_ "github.com/sabot-stream/sabot/internal/base/nosubstrait" // as in cmd/sabot
 	"github.com/sabot-stream/sabot/internal/cli/command"
-	_ "github.com/sabot-stream/sabot/internal/nosubstrait" // as in cmd/sabot
 )
 
 type cli struct {

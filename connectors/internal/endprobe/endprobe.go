@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot/internal/base"
-	"github.com/sabot-stream/sabot/internal/clock"
+	"github.com/sabot-stream/sabot/internal/base/clock"
 )
 
 // ID numbers the probes of a reader, from 1.

@@ -10,8 +10,8 @@ import (
 	"github.com/sabot-stream/sabot/formats"
 	"github.com/sabot-stream/sabot/formats/compression"
 	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/codec/jsonstream"
 	"github.com/sabot-stream/sabot/internal/expr/jsontext"
-	"github.com/sabot-stream/sabot/internal/formats/jsonstream"
 )
 
 // MaxMessage is the default limit on the decompressed size of a message, in bytes.

@@ -20,7 +20,7 @@ import (
 
 	"github.com/sabot-stream/sabot/connectors/silence"
 	"github.com/sabot-stream/sabot/internal/base"
-	"github.com/sabot-stream/sabot/internal/redirect"
+	"github.com/sabot-stream/sabot/internal/base/redirect"
 )
 
 // Client holds client credentials and caches their token. It is safe for concurrent use and must

@@ -20,7 +20,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/base/secret"
 	"github.com/sabot-stream/sabot/internal/cli/command"
-	"github.com/sabot-stream/sabot/internal/deadletter"
+	"github.com/sabot-stream/sabot/internal/storage/deadletter"
 )
 
 // Filter selects dead letters.

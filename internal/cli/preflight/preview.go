@@ -25,11 +25,11 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
-	"github.com/sabot-stream/sabot/internal/changecodec"
 	"github.com/sabot-stream/sabot/internal/cli/command"
-	"github.com/sabot-stream/sabot/internal/deadletter"
+	"github.com/sabot-stream/sabot/internal/codec/changecodec"
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/planner"
+	"github.com/sabot-stream/sabot/internal/storage/deadletter"
 	"github.com/sabot-stream/sabot/internal/worker/lane"
 )
 

@@ -13,9 +13,9 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
-	"github.com/sabot-stream/sabot/internal/ownership"
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/startup"
+	"github.com/sabot-stream/sabot/internal/startup/ownership"
 )
 
 // inventory lists what a job has in other systems.

@@ -12,7 +12,7 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/control/health"
-	"github.com/sabot-stream/sabot/internal/objstore/lease"
+	"github.com/sabot-stream/sabot/internal/storage/lease"
 )
 
 // parallelDeletes limits the requests in flight.

@@ -23,8 +23,8 @@ import (
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/cli/prompt"
 	"github.com/sabot-stream/sabot/internal/control/health"
-	"github.com/sabot-stream/sabot/internal/objstore/lease"
 	"github.com/sabot-stream/sabot/internal/plan"
+	"github.com/sabot-stream/sabot/internal/storage/lease"
 	"github.com/sabot-stream/sabot/objstore"
 )
 

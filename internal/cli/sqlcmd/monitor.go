@@ -7,10 +7,10 @@ import (
 	"io"
 	"sync/atomic"
 
+	"github.com/sabot-stream/sabot/internal/base/clock"
 	"github.com/sabot-stream/sabot/internal/base/secret"
-	"github.com/sabot-stream/sabot/internal/clock"
-	"github.com/sabot-stream/sabot/internal/objstore/metered"
-	"github.com/sabot-stream/sabot/internal/telemetry"
+	"github.com/sabot-stream/sabot/internal/control/telemetry"
+	"github.com/sabot-stream/sabot/internal/storage/metered"
 	"github.com/sabot-stream/sabot/sql"
 	"github.com/sabot-stream/sabot/sql/server"
 )

@@ -9,8 +9,8 @@ import (
 	"os"
 
 	"github.com/sabot-stream/sabot/internal/base/envfile"
+	"github.com/sabot-stream/sabot/internal/base/memlimit"
 	"github.com/sabot-stream/sabot/internal/cli/sqlshell"
-	"github.com/sabot-stream/sabot/internal/memlimit"
 	"github.com/sabot-stream/sabot/sql"
 	"github.com/sabot-stream/sabot/sql/server"
 )

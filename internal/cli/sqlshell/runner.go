@@ -14,13 +14,13 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/sqlstate"
+	"github.com/sabot-stream/sabot/internal/base/clock"
 	"github.com/sabot-stream/sabot/internal/cli/command"
 	"github.com/sabot-stream/sabot/internal/cli/events"
 	"github.com/sabot-stream/sabot/internal/cli/screen"
 	"github.com/sabot-stream/sabot/internal/cli/sqltable"
-	"github.com/sabot-stream/sabot/internal/clock"
+	"github.com/sabot-stream/sabot/internal/parser"
 	"github.com/sabot-stream/sabot/internal/sql/backend"
-	"github.com/sabot-stream/sabot/internal/sql/parser"
 	"github.com/sabot-stream/sabot/sql"
 )
 

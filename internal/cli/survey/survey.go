@@ -22,8 +22,8 @@ import (
 	"github.com/sabot-stream/sabot/connectors/option"
 	"github.com/sabot-stream/sabot/connectors/postgres"
 	"github.com/sabot-stream/sabot/internal/base/dryrun"
-	"github.com/sabot-stream/sabot/internal/frontend"
-	"github.com/sabot-stream/sabot/internal/mirror"
+	"github.com/sabot-stream/sabot/internal/plan/mirror"
+	"github.com/sabot-stream/sabot/internal/sql/frontend"
 )
 
 // Server describes a kind of database.

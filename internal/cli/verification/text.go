@@ -10,7 +10,7 @@ import (
 	"github.com/dustin/go-humanize"
 	"github.com/dustin/go-humanize/english"
 
-	"github.com/sabot-stream/sabot/internal/verify"
+	"github.com/sabot-stream/sabot/internal/control/verify"
 )
 
 // printResult prints a line for a table, and one for each difference. when follows the table's

@@ -15,7 +15,7 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/control/fresh"
-	"github.com/sabot-stream/sabot/internal/verify"
+	"github.com/sabot-stream/sabot/internal/control/verify"
 	"github.com/sabot-stream/sabot/view"
 )
 

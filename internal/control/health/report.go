@@ -15,7 +15,7 @@ import (
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/internal/objstore/lease"
+	"github.com/sabot-stream/sabot/internal/storage/lease"
 	"github.com/sabot-stream/sabot/objstore"
 )
 

@@ -11,8 +11,8 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/base"
-	"github.com/sabot-stream/sabot/internal/clock"
-	"github.com/sabot-stream/sabot/internal/objstore/lease"
+	"github.com/sabot-stream/sabot/internal/base/clock"
+	"github.com/sabot-stream/sabot/internal/storage/lease"
 	"github.com/sabot-stream/sabot/objstore"
 )
 

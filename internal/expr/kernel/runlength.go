@@ -5,8 +5,8 @@ import (
 
 	"github.com/ncruces/go-strftime"
 
-	"github.com/sabot-stream/sabot/internal/arrow/uncleared"
 	"github.com/sabot-stream/sabot/internal/expr/strfunc"
+	"github.com/sabot-stream/sabot/internal/rows/uncleared"
 )
 
 // stringRun is one run of a run-length encoded string column.

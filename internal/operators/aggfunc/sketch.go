@@ -8,8 +8,8 @@ import (
 	"github.com/axiomhq/hyperloglog"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
-	"github.com/sabot-stream/sabot/internal/arrow/rowkey"
 	"github.com/sabot-stream/sabot/internal/operators/rowstore"
+	"github.com/sabot-stream/sabot/internal/rows/rowkey"
 )
 
 // approxDistinct estimates the number of distinct values with HyperLogLog (Flajolet et al., 2007).

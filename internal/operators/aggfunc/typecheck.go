@@ -10,7 +10,7 @@ import (
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/internal/plan"
-	"github.com/sabot-stream/sabot/internal/udf"
+	"github.com/sabot-stream/sabot/internal/plan/udf"
 )
 
 // ResultFields type-checks aggs. It returns their result columns, the input columns that they read,

@@ -5,9 +5,9 @@ import (
 	"slices"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
-	"github.com/sabot-stream/sabot/internal/arrow/rowkey"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/internal/plan"
+	"github.com/sabot-stream/sabot/internal/rows/rowkey"
 	"github.com/sabot-stream/sabot/objstate"
 )
 

@@ -5,9 +5,9 @@ import (
 	"sort"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
-	"github.com/sabot-stream/sabot/internal/arrow/rowkey"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/internal/plan"
+	"github.com/sabot-stream/sabot/internal/rows/rowkey"
 )
 
 // BackfillKind connects new operators to an operator.Replayer that already has rows. It replays

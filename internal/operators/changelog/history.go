@@ -9,11 +9,11 @@ import (
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base"
-	"github.com/sabot-stream/sabot/internal/changecodec"
-	"github.com/sabot-stream/sabot/internal/eventtime"
+	"github.com/sabot-stream/sabot/internal/codec/changecodec"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/internal/operators/rowstore"
 	"github.com/sabot-stream/sabot/internal/plan"
+	"github.com/sabot-stream/sabot/internal/plan/eventtime"
 	"github.com/sabot-stream/sabot/objstate"
 )
 

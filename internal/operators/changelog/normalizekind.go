@@ -10,11 +10,11 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base"
-	"github.com/sabot-stream/sabot/internal/changecodec"
-	"github.com/sabot-stream/sabot/internal/eventtime"
+	"github.com/sabot-stream/sabot/internal/codec/changecodec"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/internal/operators/rowstore"
 	"github.com/sabot-stream/sabot/internal/plan"
+	"github.com/sabot-stream/sabot/internal/plan/eventtime"
 )
 
 // NormalizeKind turns the upserts of a captured table into a changelog with retractions.

@@ -2,8 +2,8 @@ package join
 
 import (
 	"github.com/sabot-stream/sabot/internal/base"
-	"github.com/sabot-stream/sabot/internal/eventtime"
 	"github.com/sabot-stream/sabot/internal/plan"
+	"github.com/sabot-stream/sabot/internal/plan/eventtime"
 )
 
 // eventTime derives how the output columns relate to the event time, from the bounds that the join puts on the

@@ -15,9 +15,9 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/connectors"
-	"github.com/sabot-stream/sabot/internal/arrow/rowkey"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
+	"github.com/sabot-stream/sabot/internal/rows/rowkey"
 )
 
 // wholeFinder is a broadcast join: it loads the table once per process, and all lanes share it.

@@ -5,9 +5,9 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/internal/arrow/rowkey"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/internal/operators/rowstore"
+	"github.com/sabot-stream/sabot/internal/rows/rowkey"
 )
 
 // The table kinds. In a timed table, each key suffix starts with the row's expiry time.

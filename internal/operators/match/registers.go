@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"github.com/sabot-stream/sabot/arrow/types"
-	"github.com/sabot-stream/sabot/internal/arrow/rowkey"
 	"github.com/sabot-stream/sabot/internal/plan"
+	"github.com/sabot-stream/sabot/internal/rows/rowkey"
 )
 
 // registers hold the values of a thread's rows that conditions read. Threads share them, so they

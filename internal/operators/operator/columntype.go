@@ -8,7 +8,7 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/internal/arrow/rowkey"
+	"github.com/sabot-stream/sabot/internal/rows/rowkey"
 )
 
 // FieldsOf converts the columns of a checkpoint to Arrow fields.

@@ -4,8 +4,8 @@ import (
 	"errors"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
-	"github.com/sabot-stream/sabot/internal/arrow/rowkey"
 	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/rows/rowkey"
 	"github.com/sabot-stream/sabot/objstate"
 )
 

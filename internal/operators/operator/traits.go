@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/sabot-stream/sabot/internal/eventtime"
+	"github.com/sabot-stream/sabot/internal/plan/eventtime"
 )
 
 // Traits are properties of a stream that the planner derives bottom-up. They let operators keep

@@ -4,8 +4,8 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/sabot-stream/sabot/internal/arrow/rowkey"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
+	"github.com/sabot-stream/sabot/internal/rows/rowkey"
 )
 
 // withdrawals keeps spills from emitting a partition over and over. Changes hold rows in memory, so

@@ -2,7 +2,7 @@ package process
 
 import (
 	"github.com/sabot-stream/sabot/arrow/batch"
-	"github.com/sabot-stream/sabot/internal/arrow/uncleared"
+	"github.com/sabot-stream/sabot/internal/rows/uncleared"
 	"github.com/sabot-stream/sabot/objstate"
 )
 

@@ -7,10 +7,10 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/types"
-	"github.com/sabot-stream/sabot/internal/arrow/rowkey"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/plan"
-	"github.com/sabot-stream/sabot/internal/udf"
+	"github.com/sabot-stream/sabot/internal/plan/udf"
+	"github.com/sabot-stream/sabot/internal/rows/rowkey"
 	"github.com/sabot-stream/sabot/objstate"
 )
 

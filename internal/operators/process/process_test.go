@@ -16,10 +16,10 @@ import (
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
+	"github.com/sabot-stream/sabot/internal/plan/udf"
 	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
 	"github.com/sabot-stream/sabot/internal/testutil/optest"
 	"github.com/sabot-stream/sabot/internal/testutil/solo"
-	"github.com/sabot-stream/sabot/internal/udf"
 )
 
 // processFuncOf returns the process function in the form that a job carries.

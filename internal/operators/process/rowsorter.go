@@ -8,8 +8,8 @@ import (
 	"slices"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
-	"github.com/sabot-stream/sabot/internal/arrow/rowkey"
 	"github.com/sabot-stream/sabot/internal/operators/rowstore"
+	"github.com/sabot-stream/sabot/internal/rows/rowkey"
 )
 
 // rowSorter sorts rows by event time. Ties within a key are broken by row content, so that the

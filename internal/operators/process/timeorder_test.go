@@ -15,8 +15,8 @@ import (
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/plan/udf"
 	"github.com/sabot-stream/sabot/internal/testutil/optest"
-	"github.com/sabot-stream/sabot/internal/udf"
 )
 
 // orderedIn is the input of the tests in time order. The function reads all columns but the last.

@@ -8,8 +8,8 @@ import (
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
+	"github.com/sabot-stream/sabot/internal/plan/udf"
 	"github.com/sabot-stream/sabot/internal/testutil/optest"
-	"github.com/sabot-stream/sabot/internal/udf"
 	"github.com/sabot-stream/sabot/objstate"
 )
 

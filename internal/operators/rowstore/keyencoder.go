@@ -11,8 +11,8 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/types"
-	"github.com/sabot-stream/sabot/internal/arrow/rowkey"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
+	"github.com/sabot-stream/sabot/internal/rows/rowkey"
 )
 
 // KeyEncoder encodes selected columns of each row as a key. A row with a null in any of these

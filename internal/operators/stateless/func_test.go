@@ -9,9 +9,9 @@ import (
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/internal/plan/udf"
 	"github.com/sabot-stream/sabot/internal/testutil/optest"
 	"github.com/sabot-stream/sabot/internal/testutil/solo"
-	"github.com/sabot-stream/sabot/internal/udf"
 )
 
 // A function with much output for one batch emits several batches. A row that fails drops only its

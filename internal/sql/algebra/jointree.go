@@ -5,8 +5,8 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/sabot-stream/sabot/internal/arrow/rowkey"
 	"github.com/sabot-stream/sabot/internal/plan"
+	"github.com/sabot-stream/sabot/internal/rows/rowkey"
 )
 
 // joinTree describes a node as a join of inputs that equalities connect to a tree, followed by filters. It does not

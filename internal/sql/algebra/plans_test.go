@@ -13,9 +13,9 @@ import (
 	"github.com/cockroachdb/datadriven"
 
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/parser"
 	"github.com/sabot-stream/sabot/internal/sql/algebra"
 	"github.com/sabot-stream/sabot/internal/sql/binder"
-	"github.com/sabot-stream/sabot/internal/sql/parser"
 	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )

@@ -3,8 +3,8 @@ package algebra
 import (
 	"slices"
 
-	"github.com/sabot-stream/sabot/internal/eventtime"
 	"github.com/sabot-stream/sabot/internal/plan"
+	"github.com/sabot-stream/sabot/internal/plan/eventtime"
 )
 
 // The functions in this file find out where a query asks for event time. They look only at its text. Whether its rows

@@ -3,8 +3,8 @@ package algebra
 import (
 	"slices"
 
-	"github.com/sabot-stream/sabot/internal/eventtime"
 	"github.com/sabot-stream/sabot/internal/plan"
+	"github.com/sabot-stream/sabot/internal/plan/eventtime"
 )
 
 // MaxTop is the largest limit for a top-N operator. Beyond it, a window function numbers the rows.

@@ -13,7 +13,7 @@ import (
 	"strings"
 
 	"github.com/sabot-stream/sabot/arrow/sqlstate"
-	"github.com/sabot-stream/sabot/internal/sql/parser"
+	"github.com/sabot-stream/sabot/internal/parser"
 	"github.com/sabot-stream/sabot/sql"
 )
 

@@ -5,8 +5,8 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/internal/parser"
 	"github.com/sabot-stream/sabot/internal/plan"
-	"github.com/sabot-stream/sabot/internal/sql/parser"
 )
 
 // expr binds and type-checks an expression of the current clause.

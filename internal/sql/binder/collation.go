@@ -9,8 +9,8 @@ import (
 	"github.com/sabot-stream/sabot/arrow/collation"
 	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/internal/parser"
 	"github.com/sabot-stream/sabot/internal/plan"
-	"github.com/sabot-stream/sabot/internal/sql/parser"
 )
 
 // A string that derives from no string column, such as the result of ->>, has the default collation of

@@ -9,7 +9,7 @@ import (
 	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/internal/expr/kernel"
-	"github.com/sabot-stream/sabot/internal/sql/parser"
+	"github.com/sabot-stream/sabot/internal/parser"
 )
 
 // withRowArgument passes the column definitions of a function in FROM as a null of their struct

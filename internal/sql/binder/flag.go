@@ -5,8 +5,8 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/sabot-stream/sabot/internal/parser"
 	"github.com/sabot-stream/sabot/internal/plan"
-	"github.com/sabot-stream/sabot/internal/sql/parser"
 )
 
 // MySQL's boolean is a small integer, which may also hold values such as 2. So, unlike in Postgres, a smallint

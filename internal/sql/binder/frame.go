@@ -14,9 +14,9 @@ import (
 	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/internal/expr/kernel"
+	"github.com/sabot-stream/sabot/internal/parser"
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/sql/algebra"
-	"github.com/sabot-stream/sabot/internal/sql/parser"
 )
 
 // setFrame binds the frame of w. For some offsets, it also replaces the order of w with an equivalent

@@ -3,9 +3,9 @@ package binder
 import (
 	"slices"
 
+	"github.com/sabot-stream/sabot/internal/parser"
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/sql/algebra"
-	"github.com/sabot-stream/sabot/internal/sql/parser"
 )
 
 // A subquery becomes a join, which runs for all rows, even if it is in a branch that some do not

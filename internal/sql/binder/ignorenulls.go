@@ -4,9 +4,9 @@ import (
 	"slices"
 
 	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/internal/parser"
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/sql/algebra"
-	"github.com/sabot-stream/sabot/internal/sql/parser"
 )
 
 // nonNulls binds a window function with IGNORE NULLS. One operator numbers the rows, and a second

@@ -8,8 +8,8 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/internal/parser"
 	"github.com/sabot-stream/sabot/internal/plan"
-	"github.com/sabot-stream/sabot/internal/sql/parser"
 )
 
 // Placeholder returns the value of parameter n whose type is unknown: a null that the binder recognizes by

@@ -11,9 +11,9 @@ import (
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/operators/aggfunc"
 	"github.com/sabot-stream/sabot/internal/operators/match"
+	"github.com/sabot-stream/sabot/internal/parser"
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/sql/algebra"
-	"github.com/sabot-stream/sabot/internal/sql/parser"
 )
 
 // matchBlock binds MATCH_RECOGNIZE. Each pattern variable is a table of placeholder columns, and each

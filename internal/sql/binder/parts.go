@@ -3,9 +3,9 @@ package binder
 import (
 	"slices"
 
+	"github.com/sabot-stream/sabot/internal/parser"
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/sql/algebra"
-	"github.com/sabot-stream/sabot/internal/sql/parser"
 )
 
 // This file has the bound parts of a SELECT, which a block collects before it builds the operators.

@@ -2,9 +2,9 @@ package binder
 
 import (
 	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/internal/parser"
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/sql/algebra"
-	"github.com/sabot-stream/sabot/internal/sql/parser"
 )
 
 // rowsFrom binds ROWS FROM, which puts the rows of functions side by side, and pads them with nulls.

@@ -1,8 +1,8 @@
 package binder
 
 import (
+	"github.com/sabot-stream/sabot/internal/parser"
 	"github.com/sabot-stream/sabot/internal/plan"
-	"github.com/sabot-stream/sabot/internal/sql/parser"
 )
 
 func (b *Binder) selectBlock(s *parser.Select, orderBy []parser.SortKey, outer *scope) Relation {

@@ -13,9 +13,9 @@ import (
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/arrow/vector"
 	"github.com/sabot-stream/sabot/internal/expr/kernel"
+	"github.com/sabot-stream/sabot/internal/parser"
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/sql/algebra"
-	"github.com/sabot-stream/sabot/internal/sql/parser"
 )
 
 func (b *Binder) setOperation(s *parser.SetOperation, outer *scope) Relation {

@@ -10,8 +10,8 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/internal/parser"
 	"github.com/sabot-stream/sabot/internal/plan"
-	"github.com/sabot-stream/sabot/internal/sql/parser"
 )
 
 // userAggregate binds a call of CREATE AGGREGATE as a fold over array_agg. A change therefore recomputes its

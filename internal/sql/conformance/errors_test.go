@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"github.com/sabot-stream/sabot/arrow/sqlstate"
-	"github.com/sabot-stream/sabot/internal/sql/parser"
+	"github.com/sabot-stream/sabot/internal/parser"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/sql"
 )

@@ -3,7 +3,7 @@ package declared
 import (
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/connectors"
-	"github.com/sabot-stream/sabot/internal/sql/parser"
+	"github.com/sabot-stream/sabot/internal/parser"
 )
 
 // Fakes replaces the connectors of tables in a test. Its methods may be called repeatedly for a

@@ -14,13 +14,13 @@ import (
 	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/connectors/option"
-	"github.com/sabot-stream/sabot/internal/outline"
+	"github.com/sabot-stream/sabot/internal/operators/python"
+	"github.com/sabot-stream/sabot/internal/operators/remote"
+	"github.com/sabot-stream/sabot/internal/parser"
 	"github.com/sabot-stream/sabot/internal/plan"
+	"github.com/sabot-stream/sabot/internal/plan/outline"
+	"github.com/sabot-stream/sabot/internal/plan/udf"
 	"github.com/sabot-stream/sabot/internal/sql/binder"
-	"github.com/sabot-stream/sabot/internal/sql/parser"
-	"github.com/sabot-stream/sabot/internal/udf"
-	"github.com/sabot-stream/sabot/internal/udf/python"
-	"github.com/sabot-stream/sabot/internal/udf/remote"
 )
 
 // Functions holds user-defined functions and aggregates. The zero value has none. It is safe for

@@ -8,9 +8,9 @@ import (
 	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/parser"
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/sql/binder"
-	"github.com/sabot-stream/sabot/internal/sql/parser"
 )
 
 // maxIndexColumns is the setting max_index_keys.

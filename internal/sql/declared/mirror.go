@@ -10,10 +10,10 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/option"
 	"github.com/sabot-stream/sabot/internal/base/dryrun"
-	"github.com/sabot-stream/sabot/internal/frontend"
-	"github.com/sabot-stream/sabot/internal/mirror"
+	"github.com/sabot-stream/sabot/internal/parser"
 	"github.com/sabot-stream/sabot/internal/plan"
-	"github.com/sabot-stream/sabot/internal/sql/parser"
+	"github.com/sabot-stream/sabot/internal/plan/mirror"
+	"github.com/sabot-stream/sabot/internal/sql/frontend"
 )
 
 // Mirror is a decoded CREATE MIRROR.

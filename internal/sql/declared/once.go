@@ -13,7 +13,7 @@ import (
 	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base/dryrun"
-	"github.com/sabot-stream/sabot/internal/sql/parser"
+	"github.com/sabot-stream/sabot/internal/parser"
 )
 
 // Once makes the source end after the rows that its input has now.

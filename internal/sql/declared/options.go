@@ -14,9 +14,9 @@ import (
 	"github.com/sabot-stream/sabot/connectors/nexmark"
 	"github.com/sabot-stream/sabot/connectors/option"
 	"github.com/sabot-stream/sabot/internal/base"
-	"github.com/sabot-stream/sabot/internal/frontend"
-	"github.com/sabot-stream/sabot/internal/hybrid"
-	"github.com/sabot-stream/sabot/internal/sql/parser"
+	"github.com/sabot-stream/sabot/internal/parser"
+	"github.com/sabot-stream/sabot/internal/plan/hybrid"
+	"github.com/sabot-stream/sabot/internal/sql/frontend"
 )
 
 // ConnectorsOf returns the connectors that SQL can name in a program that has passed the given ones.

@@ -5,7 +5,7 @@ import (
 	"regexp"
 
 	"github.com/sabot-stream/sabot/arrow/sqlstate"
-	"github.com/sabot-stream/sabot/internal/sql/parser"
+	"github.com/sabot-stream/sabot/internal/parser"
 )
 
 var reference = regexp.MustCompile(`\$\{([^}]*)\}`)

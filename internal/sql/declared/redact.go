@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/sabot-stream/sabot/internal/base/secret"
-	"github.com/sabot-stream/sabot/internal/sql/parser"
+	"github.com/sabot-stream/sabot/internal/parser"
 )
 
 // Redaction removes the credentials that a script spells out in its options, settings, file names and

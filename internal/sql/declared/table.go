@@ -18,10 +18,10 @@ import (
 	"github.com/sabot-stream/sabot/connectors/option"
 	"github.com/sabot-stream/sabot/connectors/python"
 	"github.com/sabot-stream/sabot/formats"
-	"github.com/sabot-stream/sabot/internal/frontend"
+	"github.com/sabot-stream/sabot/internal/parser"
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/sql/binder"
-	"github.com/sabot-stream/sabot/internal/sql/parser"
+	"github.com/sabot-stream/sabot/internal/sql/frontend"
 )
 
 // Table is a table with a connector. Errors of its methods have the type *parser.Error.

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot/connectors/option"
+	"github.com/sabot-stream/sabot/internal/parser"
 	"github.com/sabot-stream/sabot/internal/sql/binder"
-	"github.com/sabot-stream/sabot/internal/sql/parser"
 )
 
 // ViewOptions are the options of a materialized view. A field is 0 or nil if it is not given.

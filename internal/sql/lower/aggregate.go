@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot/arrow/types"
-	"github.com/sabot-stream/sabot/internal/eventtime"
 	"github.com/sabot-stream/sabot/internal/plan"
+	"github.com/sabot-stream/sabot/internal/plan/eventtime"
 	"github.com/sabot-stream/sabot/internal/sql/algebra"
 )
 

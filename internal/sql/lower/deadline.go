@@ -5,8 +5,8 @@ import (
 	"slices"
 
 	"github.com/sabot-stream/sabot/arrow/types"
-	"github.com/sabot-stream/sabot/internal/eventtime"
 	"github.com/sabot-stream/sabot/internal/plan"
+	"github.com/sabot-stream/sabot/internal/plan/eventtime"
 	"github.com/sabot-stream/sabot/internal/sql/algebra"
 )
 

@@ -4,8 +4,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/sabot-stream/sabot/internal/eventtime"
 	"github.com/sabot-stream/sabot/internal/plan"
+	"github.com/sabot-stream/sabot/internal/plan/eventtime"
 	"github.com/sabot-stream/sabot/internal/sql/algebra"
 )
 

@@ -3,7 +3,7 @@ package pgcatalog
 import (
 	"slices"
 
-	"github.com/sabot-stream/sabot/internal/sql/parser"
+	"github.com/sabot-stream/sabot/internal/parser"
 )
 
 var relationKinds = map[string]string{tableKind: "r", viewKind: "v", materializedKind: "m"}

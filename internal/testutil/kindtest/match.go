@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/internal/outline"
 	"github.com/sabot-stream/sabot/internal/plan"
+	"github.com/sabot-stream/sabot/internal/plan/outline"
 )
 
 // rise is a row together with the following rows that each have a greater value.

@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/sabot-stream/sabot/checkpoint"
-	"github.com/sabot-stream/sabot/internal/clock"
+	"github.com/sabot-stream/sabot/internal/base/clock"
 	"github.com/sabot-stream/sabot/internal/control/savepoint"
 	"github.com/sabot-stream/sabot/objstore/bucketurl"
 	"github.com/sabot-stream/sabot/run"

@@ -12,7 +12,7 @@ import (
 	"github.com/johannesboyne/gofakes3"
 	"github.com/johannesboyne/gofakes3/backend/s3mem"
 
-	"github.com/sabot-stream/sabot/objstore/fault"
+	"github.com/sabot-stream/sabot/internal/testutil/fault"
 )
 
 // Bucket is the name of the server's only bucket.

@@ -17,7 +17,7 @@ var integrationOnly = []string{
 	"connectors/jobview", "connectors/kafka", "connectors/kinesis", "connectors/mysql/...", "connectors/nexmark",
 	"connectors/postgres", "connectors/python", "connectors/tick", "test/mirrors", "test/systems",
 	"formats/internal/schemas", "formats/jsonschema", "formats/protobuf", "formats/registry/...",
-	"internal/nosubstrait", "objstore/azure", "objstore/gcs", "run/tracing",
+	"internal/base/nosubstrait", "objstore/azure", "objstore/gcs", "run/tracing",
 
 	// Job files, the test tools for users, and queries from outside a job.
 	"jobfile", "sabottest", "sql/jobtest", "sql/server", "test/sqlqueries",

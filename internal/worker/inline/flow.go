@@ -27,12 +27,12 @@ import (
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/connectors"
-	"github.com/sabot-stream/sabot/internal/arrow/rowkey"
 	"github.com/sabot-stream/sabot/internal/base"
-	"github.com/sabot-stream/sabot/internal/exchange"
 	"github.com/sabot-stream/sabot/internal/operators"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/internal/planner"
+	"github.com/sabot-stream/sabot/internal/rows/rowkey"
+	"github.com/sabot-stream/sabot/internal/worker/exchange"
 	"github.com/sabot-stream/sabot/objstate"
 )
 

@@ -14,7 +14,7 @@ import (
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base"
-	"github.com/sabot-stream/sabot/internal/deadletter"
+	"github.com/sabot-stream/sabot/internal/storage/deadletter"
 )
 
 // deadLetters collects the dead letters of a lane until its next barrier.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
-	"github.com/sabot-stream/sabot/internal/arrow/rowkey"
+	"github.com/sabot-stream/sabot/internal/rows/rowkey"
 )
 
 // A dead letter shows each value of its row's key, even if JSON cannot represent it.

@@ -6,8 +6,8 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
-	"github.com/sabot-stream/sabot/internal/exchange"
 	"github.com/sabot-stream/sabot/internal/planner"
+	"github.com/sabot-stream/sabot/internal/worker/exchange"
 	"github.com/sabot-stream/sabot/objstate"
 )
 

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot/internal/base"
-	"github.com/sabot-stream/sabot/internal/clock"
+	"github.com/sabot-stream/sabot/internal/base/clock"
 )
 
 // limiter paces the source lanes. It is a leaky bucket without bursts that is charged after each

@@ -3,7 +3,7 @@ package lane
 import (
 	"sync/atomic"
 
-	"github.com/sabot-stream/sabot/internal/udf"
+	"github.com/sabot-stream/sabot/internal/plan/udf"
 )
 
 // progress counts the work of a group's lanes. Any goroutine may read it.

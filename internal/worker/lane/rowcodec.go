@@ -11,7 +11,7 @@ import (
 	"github.com/sabot-stream/sabot/arrow/text"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/formats"
-	"github.com/sabot-stream/sabot/internal/deadletter"
+	"github.com/sabot-stream/sabot/internal/storage/deadletter"
 	"github.com/sabot-stream/sabot/internal/worker/pack"
 )
 

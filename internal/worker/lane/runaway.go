@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot/internal/base"
-	"github.com/sabot-stream/sabot/internal/exchange"
 	"github.com/sabot-stream/sabot/internal/plan"
+	"github.com/sabot-stream/sabot/internal/worker/exchange"
 )
 
 // maxClientTime is how long the operators of client views may keep one lane from a barrier.

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot/internal/base"
-	"github.com/sabot-stream/sabot/internal/clock"
-	"github.com/sabot-stream/sabot/internal/exchange"
+	"github.com/sabot-stream/sabot/internal/base/clock"
+	"github.com/sabot-stream/sabot/internal/worker/exchange"
 )
 
 // snapshotter coordinates a snapshot within a group. It first lets buffering lanes flush early,

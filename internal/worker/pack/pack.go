@@ -13,7 +13,7 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/internal/arrow/uncleared"
+	"github.com/sabot-stream/sabot/internal/rows/uncleared"
 	"github.com/sabot-stream/sabot/objstore"
 )
 

@@ -1,6 +1,6 @@
 package pack
 
-import "github.com/sabot-stream/sabot/internal/arrow/uncleared"
+import "github.com/sabot-stream/sabot/internal/rows/uncleared"
 
 // copiedBytes is the size below which a copy is cheaper than another piece.
 const copiedBytes = 16 << 10

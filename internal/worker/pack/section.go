@@ -13,7 +13,7 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/internal/base"
-	"github.com/sabot-stream/sabot/internal/parquet/arrowcheck"
+	"github.com/sabot-stream/sabot/internal/codec/parquet/arrowcheck"
 )
 
 // Decode returns the records of a section; the caller releases them. The caller must have

@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/sabot-stream/sabot/internal/clock"
+	"github.com/sabot-stream/sabot/internal/base/clock"
 )
 
 const (

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot/connectors/silence"
-	"github.com/sabot-stream/sabot/internal/clock"
+	"github.com/sabot-stream/sabot/internal/base/clock"
 )
 
 const (

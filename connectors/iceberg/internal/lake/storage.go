@@ -22,8 +22,8 @@ import (
 
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/base/awsauth"
-	"github.com/sabot-stream/sabot/internal/objstore/readahead"
-	"github.com/sabot-stream/sabot/internal/remotefile"
+	"github.com/sabot-stream/sabot/internal/storage/readahead"
+	"github.com/sabot-stream/sabot/internal/storage/remotefile"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/bucketurl"
 	"github.com/sabot-stream/sabot/objstore/s3"

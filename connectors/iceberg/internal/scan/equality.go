@@ -12,7 +12,7 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/vector"
 	"github.com/sabot-stream/sabot/connectors/iceberg/internal/lake"
-	"github.com/sabot-stream/sabot/internal/arrow/rowkey"
+	"github.com/sabot-stream/sabot/internal/rows/rowkey"
 )
 
 // keyBytes estimates the memory of an entry in a set of keys, besides the key.

@@ -16,8 +16,8 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/iceberg/internal/lake"
 	"github.com/sabot-stream/sabot/internal/base"
-	"github.com/sabot-stream/sabot/internal/parquet"
-	"github.com/sabot-stream/sabot/internal/parquet/arrowcheck"
+	"github.com/sabot-stream/sabot/internal/codec/parquet"
+	"github.com/sabot-stream/sabot/internal/codec/parquet/arrowcheck"
 )
 
 // Scanner opens the files of one version of a table. It is safe for concurrent use.

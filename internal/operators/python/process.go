@@ -1,0 +1,240 @@
+package python
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"strconv"
+	"time"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/arrow/vector"
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/expr/jsontext"
+	"github.com/sabot-stream/sabot/internal/plan"
+	"github.com/sabot-stream/sabot/internal/plan/udf"
+)
+
+// Process is a udf.BatchHandler. Its fields must not change after the first use.
+//
+// A request has a list for each column of the keys, and their rows one key after the other. Times are
+// microseconds since 1970. The response covers the first keys, of which the last may have calls left.
+//
+//	{"id", "until", "ended", "single", "keys": [[...], ...], "states": [[state, used, timer, rows], ...],
+//	 "times": [...], "columns": [[...], ...]}
+//	-> [keys that are done, [[state or null, used, timer, rows taken], ...], [[key, result], ...],
+//	    [[key, index of the row or -1, time, error], ...]]
+type Process struct {
+	*Pool
+	Name, Body string
+	Handler    Handler // takes the place of Body, unless it is zero
+	ParseJSON  bool
+	Timeout    time.Duration // for one call
+}
+
+// A request ends at these limits. The runner has similar limits for its response.
+const (
+	maxRequestBytes = 4 << 20
+	maxRequestRows  = 4096
+)
+
+// Check implements udf.Code.
+func (p *Process) Check(ctx context.Context) error {
+	input := &udf.KeyedInput{}
+	return p.use(ctx, func(in *Interpreter) error { return p.definer(p.runnerFor(input), input)(ctx, in) })
+}
+
+// processRunner identifies a runner. Operators with equal inputs share one. Otherwise each query of a
+// server would load the code again, and leave a runner in the interpreter.
+type processRunner struct {
+	*Process // an interpreter retains it, so its address is not reused
+	input    string
+}
+
+func (p *Process) runnerFor(in *udf.KeyedInput) processRunner {
+	return processRunner{p, plan.Hash(p.shapeOf(in.Keys), p.shapeOf(in.Columns), p.shapeOf(in.Results), in.LocalTime,
+		in.TTL)}
+}
+
+func (r processRunner) id() string { return fmt.Sprintf("%p %s", r.Process, r.input) }
+
+func (p *Process) definer(r processRunner, input *udf.KeyedInput) func(context.Context, *Interpreter) error {
+	return func(ctx context.Context, in *Interpreter) error {
+		return in.Define(ctx, r, func() any {
+			return map[string]any{"id": r.id(), "kind": "process", "name": p.Name, "body": p.Body,
+				"handler": p.Handler, "keys": p.shapeOf(input.Keys), "columns": p.shapeOf(input.Columns),
+				"result": p.shapeOf(input.Results), "local": input.LocalTime, "ttl": input.TTL.Microseconds(),
+				"max_state": udf.MaxStateBytes}
+		})
+	}
+}
+
+func (p *Process) shapeOf(fields []arrow.Field) *Shape {
+	return ShapeOf(types.StructOf(fields...), Conversions{ParseJSON: p.ParseJSON, NativeTimes: true})
+}
+
+// Advance implements udf.BatchHandler.
+func (p *Process) Advance(ctx context.Context, b *udf.KeyedBatch) error {
+	r := p.runnerFor(b.KeyedInput)
+	response, lost, err := p.exchange(ctx, p.definer(r, b.KeyedInput), p.encodeRequest(r, b), p.Timeout, b.OneByOne)
+	if err != nil {
+		return err
+	}
+	failure := lost
+	if lost == nil {
+		failure = p.applyResponse(b, response)
+	}
+	// Later calls of the response have seen the state of the faulty one, so all of them are repeated.
+	if failure != nil && b.OneByOne {
+		failNextCall(b, failure)
+	}
+	b.OneByOne = b.OneByOne || failure != nil
+	return nil
+}
+
+// failNextCall skips the call that the runner would make first.
+func failNextCall(b *udf.KeyedBatch, reason error) {
+	k := &b.States[b.Done]
+	failure := udf.KeyFailure{Key: int32(b.Done), Row: -1, At: k.Timer, Reason: reason.Error()}
+	if len(k.Rows) == 0 || (k.Timer != base.NoTime && k.Timer < b.TimeOf(k.Rows[0])) {
+		k.Timer = base.NoTime
+	} else {
+		failure.Row, k.Rows = k.Rows[0], k.Rows[1:]
+	}
+	b.Failures = append(b.Failures, failure)
+	if len(k.Rows) == 0 && (k.Timer == base.NoTime || k.Timer >= b.Until) {
+		b.Done++
+	}
+}
+
+// encodeRequest returns a request for the next keys. It may lack some rows of the last one.
+func (p *Process) encodeRequest(r processRunner, b *udf.KeyedBatch) (request []byte) {
+	limit := maxRequestRows
+	if b.OneByOne {
+		limit = 1
+	}
+	request = fmt.Appendf(nil, `{"id":%q,"single":%t,"ended":%t,"until":%d,"states":[`, r.id(), b.OneByOne,
+		b.Until == base.EndOfTime, b.Until)
+	var keys, rows []int32
+	for i := b.Done; i < len(b.States) && max(len(keys), len(rows)) < limit && len(request) < maxRequestBytes; i++ {
+		k := &b.States[i]
+		n := min(len(k.Rows), limit-len(rows))
+		keys, rows = append(keys, int32(i)), append(rows, k.Rows[:n]...)
+		request = append(jsontext.AppendJSONString(append(request, '['), k.State), ',')
+		request = append(appendTime(append(appendTime(request, k.Used), ','), k.Timer), ',')
+		request = append(strconv.AppendInt(request, int64(n), 10), "],"...)
+	}
+	request = append(jsontext.Close(request, ']'), `,"times":[`...)
+	for _, row := range rows {
+		request = append(appendTime(request, b.TimeOf(row)), ',')
+	}
+	request = appendColumns(append(jsontext.Close(request, ']'), `,"keys":`...), p.shapeOf(b.Keys), b.KeyValues, keys)
+	request = appendColumns(append(request, `,"columns":`...), p.shapeOf(b.Columns), b.Values, rows)
+	return append(request, '}')
+}
+
+func appendTime(dst []byte, t base.Time) []byte {
+	if t == base.NoTime {
+		return append(dst, "null"...)
+	}
+	return strconv.AppendInt(dst, int64(t), 10)
+}
+
+// appendColumns appends a list of some rows for each column. Without rows, the columns may be missing.
+func appendColumns(dst []byte, row *Shape, columns []vector.Vector, rows []int32) []byte {
+	dst = append(dst, '[')
+	for c, shape := range row.Children {
+		dst = append(dst, '[')
+		for _, i := range rows {
+			if column := &columns[c]; column.IsNull(int(i)) {
+				dst = append(dst, "null,"...)
+			} else {
+				dst = append(shape.AppendJSON(dst, column.Value(int(i)), false), ',')
+			}
+		}
+		dst = append(jsontext.Close(dst, ']'), ',')
+	}
+	return jsontext.Close(dst, ']')
+}
+
+// items stores the elements of a JSON array in into, which must have room for exactly these.
+func items(array []byte, into [][]byte) {
+	i := 0
+	for _, item := range jsontext.Children(array) {
+		into[i] = item
+		i++
+	}
+}
+
+func parseTime(number []byte) base.Time {
+	if number[0] == 'n' {
+		return base.NoTime
+	}
+	t, _ := strconv.ParseInt(string(number), 10, 64) // the runner has written it
+	return base.Time(t)
+}
+
+func parseIndex(number []byte) int32 { return int32(parseTime(number)) }
+
+// applyResponse applies nothing if some result does not fit its column, and returns that error.
+func (p *Process) applyResponse(b *udf.KeyedBatch, response []byte) error {
+	var parts, fields [4][]byte
+	items(response, parts[:])
+	if err := p.appendOutput(b, parts[2]); err != nil {
+		return err
+	}
+	for _, item := range jsontext.Children(parts[3]) {
+		items(item, fields[:])
+		f := udf.KeyFailure{Key: int32(b.Done) + parseIndex(fields[0]), Row: parseIndex(fields[1])}
+		if f.Row >= 0 {
+			f.Row = b.States[f.Key].Rows[f.Row]
+		}
+		f.At = parseTime(fields[2])
+		if err := json.Unmarshal(fields[3], &f.Reason); err != nil {
+			f.Reason = err.Error()
+		}
+		b.Failures = append(b.Failures, f)
+	}
+	next := b.Done
+	for _, item := range jsontext.Children(parts[1]) {
+		items(item, fields[:])
+		k := &b.States[next]
+		if fields[0][0] != 'n' {
+			k.State, k.Used, k.IsCalled = string(jsontext.Unquote(fields[0])), parseTime(fields[1]), true
+		}
+		k.Timer, k.Rows = parseTime(fields[2]), k.Rows[parseIndex(fields[3]):]
+		next++
+	}
+	b.Done += int(parseIndex(parts[0]))
+	if b.Done == next && len(b.States[next-1].Rows) > 0 { // the request has had only its first rows
+		b.Done--
+	}
+	return nil
+}
+
+func (p *Process) appendOutput(b *udf.KeyedBatch, rows []byte) (err error) {
+	columns, before := p.shapeOf(b.Results).Children, len(b.Emitters)
+	var fields [2][]byte
+	var element []byte
+	values := make([][]byte, len(columns))
+	for _, row := range jsontext.Children(rows) {
+		items(row, fields[:])
+		items(fields[1], values)
+		for c, shape := range columns {
+			if element, err = shape.AppendElement(element[:0], values[c]); err != nil {
+				b.Output.Truncate(before)
+				b.Emitters = b.Emitters[:before]
+				return fmt.Errorf("column %q: %w", b.Results[c].Name, err)
+			}
+			if v, null, _ := types.NextElement(string(element)); null {
+				b.Output.AppendNull(c)
+			} else {
+				b.Output.Append(c, v)
+			}
+		}
+		b.Emitters = append(b.Emitters, int32(b.Done)+parseIndex(fields[0]))
+	}
+	return nil
+}
