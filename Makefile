@@ -414,7 +414,7 @@ sql-clients: .tools/clients/installed .tools/node-postgres/node_modules/pg ## in
 sql-clients: .tools/dbt/installed .tools/superset/installed
 
 # dbt and Superset each need their own versions of common libraries.
-.tools/clients/installed .tools/dbt/installed .tools/superset/installed: .tools/%/installed: sql/server/testdata/tools/%.txt
+.tools/clients/installed .tools/dbt/installed .tools/superset/installed: .tools/%/installed: internal/sql/server/testdata/tools/%.txt
 	python3 -m venv $(@D)
 	$(@D)/bin/pip install -q --disable-pip-version-check -r $<
 	@touch $@

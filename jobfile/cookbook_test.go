@@ -11,10 +11,10 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/sabot-stream/sabot/connectors/all"
+	"github.com/sabot-stream/sabot/internal/sql/session"
 	"github.com/sabot-stream/sabot/jobfile"
 	"github.com/sabot-stream/sabot/objstore/mem"
 	"github.com/sabot-stream/sabot/run"
-	"github.com/sabot-stream/sabot/sql"
 )
 
 // A recipe is a heading with a job, its input files, and a block with the rows of its view.
@@ -65,8 +65,8 @@ func TestCookbook(t *testing.T) {
 				t.Fatal(err)
 			}
 			var got strings.Builder
-			session := sql.Open(sql.Options{Bucket: options.Store, Job: "job"}).Session()
-			if err := session.Run(t.Context(), "query", "select * from "+job[2], sql.CSV(&got)); err != nil {
+			sess := session.Open(session.Options{Bucket: options.Store, Job: "job"}).Session()
+			if err := sess.Run(t.Context(), "query", "select * from "+job[2], session.CSV(&got)); err != nil {
 				t.Fatal(err)
 			}
 			if d := cmp.Diff(want, slices.Sorted(strings.Lines(got.String()))); d != "" {

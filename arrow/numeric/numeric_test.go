@@ -51,7 +51,7 @@ func TestParseRefuses(t *testing.T) {
 	}
 }
 
-// The scales of inexact results are compared with PostgreSQL's in the tests of package sql.
+// The scales of inexact results are compared with PostgreSQL's in the tests of package session.
 func TestArithmeticAgreesWithRationals(t *testing.T) {
 	r := rand.New(rand.NewPCG(1, 2))
 	random := func() (Number, *big.Rat) {

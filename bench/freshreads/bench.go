@@ -26,8 +26,8 @@ import (
 
 	"github.com/sabot-stream/sabot/bench/report"
 	"github.com/sabot-stream/sabot/internal/base/clock"
+	"github.com/sabot-stream/sabot/internal/sql/session"
 	"github.com/sabot-stream/sabot/internal/testutil/fault"
-	"github.com/sabot-stream/sabot/sql"
 )
 
 // Options are the flags of the benchmark.
@@ -79,7 +79,7 @@ func (o Options) measure(ctx context.Context, w io.Writer, name string, j *job,
 		return fmt.Errorf("%s: %w", name, err)
 	}
 	defer func() { err = errors.Join(err, stop()) }()
-	db := sql.Open(sql.Options{Bucket: j.bucket, Timeout: time.Minute})
+	db := session.Open(session.Options{Bucket: j.bucket, Timeout: time.Minute})
 	defer db.Close()
 	if _, err := writeAndRead(ctx, j.database, db, 0, 1); err != nil { // fills the caches
 		return fmt.Errorf("%s: %w", name, err)
@@ -109,7 +109,7 @@ func (o Options) measure(ctx context.Context, w io.Writer, name string, j *job,
 }
 
 // writeAndRead is one client. It returns the milliseconds from each commit to its answer.
-func writeAndRead(ctx context.Context, database string, db *sql.DB, id, reads int) (times []float64, _ error) {
+func writeAndRead(ctx context.Context, database string, db *session.DB, id, reads int) (times []float64, _ error) {
 	conn, err := pgx.Connect(ctx, database)
 	if err != nil {
 		return nil, err
@@ -118,7 +118,7 @@ func writeAndRead(ctx context.Context, database string, db *sql.DB, id, reads in
 	const increment = `INSERT INTO counters VALUES ($1, 1)
 		ON CONFLICT (id) DO UPDATE SET n = counters.n + 1 RETURNING n`
 	query := fmt.Sprintf("SET max_staleness = 0; SELECT n FROM bench.totals WHERE id = %d", id)
-	session := db.Session()
+	sess := db.Session()
 	for range reads {
 		var written int
 		if err := conn.QueryRow(ctx, increment, id).Scan(&written); err != nil {
@@ -126,7 +126,7 @@ func writeAndRead(ctx context.Context, database string, db *sql.DB, id, reads in
 		}
 		committed := time.Now()
 		var answer strings.Builder
-		if err := session.Run(ctx, "client", query, sql.CSV(&answer)); err != nil {
+		if err := sess.Run(ctx, "client", query, session.CSV(&answer)); err != nil {
 			return nil, err
 		}
 		times = append(times, time.Since(committed).Seconds()*1e3)

@@ -11,7 +11,7 @@ import (
 
 	"github.com/sabot-stream/sabot/bench/process"
 	"github.com/sabot-stream/sabot/bench/report"
-	"github.com/sabot-stream/sabot/sql"
+	"github.com/sabot-stream/sabot/internal/sql/session"
 )
 
 // addedViews is the number of statements that are measured.
@@ -34,28 +34,28 @@ func (o Options) measureEdits(ctx context.Context, w io.Writer, j *job) (err err
 		return err
 	}
 	defer func() { err = errors.Join(err, stop()) }()
-	db := sql.Open(sql.Options{Bucket: j.bucket})
+	db := session.Open(session.Options{Bucket: j.bucket})
 	defer db.Close()
-	session, discard := db.Session(), sql.CSV(io.Discard)
+	sess, discard := db.Session(), session.CSV(io.Discard)
 	var warnings error
-	session.Warn = func(text string) { warnings = errors.Join(warnings, errors.New(text)) }
+	sess.Warn = func(text string) { warnings = errors.Join(warnings, errors.New(text)) }
 
 	var many strings.Builder
 	for i := range o.Views {
 		many.WriteString(createView(i))
 	}
-	session.DeferEdits(sql.Edits{})
-	if err := session.Run(ctx, "views", many.String(), discard); err != nil {
+	sess.DeferEdits(session.Edits{})
+	if err := sess.Run(ctx, "views", many.String(), discard); err != nil {
 		return err
 	}
-	if err := session.CommitEdits(ctx, sql.Statement{}); err != nil {
+	if err := sess.CommitEdits(ctx, session.Statement{}); err != nil {
 		return err
 	}
 	var cpu, elapsed []float64
 	for i := range addedViews {
 		before, beforeErr := process.CPUTime(os.Getpid())
 		began := time.Now()
-		err := session.Run(ctx, "view", createView(o.Views+i), discard)
+		err := sess.Run(ctx, "view", createView(o.Views+i), discard)
 		after, afterErr := process.CPUTime(os.Getpid())
 		if err := errors.Join(beforeErr, err, afterErr, warnings); err != nil {
 			return err

@@ -11,11 +11,11 @@ import (
 	"path/filepath"
 	"strings"
 
+	"github.com/sabot-stream/sabot/internal/sql/session"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/bucketurl"
 	"github.com/sabot-stream/sabot/run"
-	"github.com/sabot-stream/sabot/sql"
-	"github.com/sabot-stream/sabot/sql/sqljob"
+	"github.com/sabot-stream/sabot/sqljob"
 )
 
 const script = `
@@ -112,11 +112,11 @@ func (j *job) check(ctx context.Context) error {
 	for _, amount := range j.weighted {
 		want += amount
 	}
-	db := sql.Open(sql.Options{Bucket: j.bucket})
+	db := session.Open(session.Options{Bucket: j.bucket})
 	defer db.Close()
 	var got strings.Builder
 	query := "SELECT sum(amount * region) FROM shop.joined"
-	if err := db.Session().Run(ctx, "check", query, sql.CSV(&got)); err != nil {
+	if err := db.Session().Run(ctx, "check", query, session.CSV(&got)); err != nil {
 		return err
 	}
 	if got.String() != fmt.Sprintf("sum\n%d\n", want) {

@@ -23,7 +23,7 @@ import (
 	"github.com/sabot-stream/sabot/bench/process"
 	"github.com/sabot-stream/sabot/bench/report"
 	"github.com/sabot-stream/sabot/run"
-	"github.com/sabot-stream/sabot/sql/sqljob"
+	"github.com/sabot-stream/sabot/sqljob"
 )
 
 // Options are the flags of the benchmark.

@@ -20,10 +20,10 @@ import (
 
 	"github.com/sabot-stream/sabot/bench/process"
 	"github.com/sabot-stream/sabot/internal/base/clock"
+	"github.com/sabot-stream/sabot/internal/sql/server"
+	"github.com/sabot-stream/sabot/internal/sql/session"
 	"github.com/sabot-stream/sabot/internal/storage/metered"
 	"github.com/sabot-stream/sabot/objstore/file"
-	"github.com/sabot-stream/sabot/sql"
-	"github.com/sabot-stream/sabot/sql/server"
 )
 
 // memory is the server's --memory.
@@ -46,7 +46,7 @@ func Serve(ctx context.Context, arg string, in io.Reader, w io.Writer) error {
 	var requests atomic.Int64
 	bucket := metered.Wrap(folder, clock.Real(), func(metered.Call) { requests.Add(1) }, nil)
 	heap, shared := server.LimitProcess(memory)
-	db := sql.Open(sql.Options{Bucket: bucket, Memory: memory, Shared: shared, Timeout: time.Hour})
+	db := session.Open(session.Options{Bucket: bucket, Memory: memory, Shared: shared, Timeout: time.Hour})
 	defer db.Close()
 	opt := server.Options{Connections: math.MaxInt, Memory: memory, Heap: heap, Log: slog.Default()}
 	l, err := net.Listen("tcp", "127.0.0.1:0")

@@ -17,7 +17,7 @@ import (
 	"github.com/sabot-stream/sabot/bench/process"
 	"github.com/sabot-stream/sabot/bench/report"
 	"github.com/sabot-stream/sabot/internal/base/memlimit"
-	"github.com/sabot-stream/sabot/sql"
+	"github.com/sabot-stream/sabot/internal/sql/session"
 )
 
 // Options are the flags of the benchmark.
@@ -172,7 +172,7 @@ func RunMeasured(ctx context.Context, arg string, w io.Writer) error {
 	}
 	runtime.GOMAXPROCS(1)
 	memlimit.Ballast()
-	s, kind := sql.Open(sql.Options{}).Session(), map[bool]string{false: "view", true: "table"}[r.Views]
+	s, kind := session.Open(session.Options{}).Session(), map[bool]string{false: "view", true: "table"}[r.Views]
 	if _, err := run(ctx, s, r.Suite.define(kind)); err != nil {
 		return err
 	}
@@ -193,7 +193,7 @@ func RunMeasured(ctx context.Context, arg string, w io.Writer) error {
 }
 
 // measureView times the statements that maintain a view. The updates of the tables are not among them.
-func measureView(ctx context.Context, s *sql.Session, q query) (m measurement, err error) {
+func measureView(ctx context.Context, s *session.Session, q query) (m measurement, err error) {
 	for _, step := range []struct {
 		before, timed string
 		cpu           *float64

@@ -19,7 +19,7 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/sabot-stream/sabot/sql"
+	"github.com/sabot-stream/sabot/internal/sql/session"
 )
 
 // suite is the data and the queries.
@@ -57,9 +57,9 @@ func (s suite) define(kind string) (script string) {
 }
 
 // run returns the output of a script as CSV.
-func run(ctx context.Context, s *sql.Session, script string) (string, error) {
+func run(ctx context.Context, s *session.Session, script string) (string, error) {
 	var out strings.Builder
-	err := s.Run(ctx, "tpch", script, sql.CSV(&out))
+	err := s.Run(ctx, "tpch", script, session.CSV(&out))
 	return out.String(), err
 }
 

@@ -8,10 +8,10 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/sabot-stream/sabot/internal/sql/session"
 	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
 	"github.com/sabot-stream/sabot/internal/testutil/servertest"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
-	"github.com/sabot-stream/sabot/sql"
 )
 
 var scale = flag.Float64("scale", 0.01, "the scale factor of TPC-H")
@@ -55,14 +55,14 @@ func TestAgainstDuckDB(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	must := func(session *sql.Session, script string) string {
-		out, err := run(t.Context(), session, script)
+	must := func(sess *session.Session, script string) string {
+		out, err := run(t.Context(), sess, script)
 		if err != nil {
 			t.Fatal(err)
 		}
 		return out
 	}
-	files, tables := sql.Open(sql.Options{}).Session(), sql.Open(sql.Options{}).Session()
+	files, tables := session.Open(session.Options{}).Session(), session.Open(session.Options{}).Session()
 	must(files, s.define("view"))
 	must(tables, s.define("table")+views)
 	for step, change := range changes {

@@ -24,7 +24,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/testutil/servertest"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	jobrun "github.com/sabot-stream/sabot/run"
-	"github.com/sabot-stream/sabot/sql/sqljob"
+	"github.com/sabot-stream/sabot/sqljob"
 )
 
 // The tests in this file follow advice like TestRemedies, but need a server of their own, or Go between

@@ -20,13 +20,13 @@ import (
 	"github.com/sabot-stream/sabot/connectors/callback"
 	"github.com/sabot-stream/sabot/connectors/file"
 	"github.com/sabot-stream/sabot/internal/base/clock"
+	"github.com/sabot-stream/sabot/internal/sql/session"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/internal/web"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/mem"
 	jobrun "github.com/sabot-stream/sabot/run"
-	"github.com/sabot-stream/sabot/sql"
-	"github.com/sabot-stream/sabot/sql/sqljob"
+	"github.com/sabot-stream/sabot/sqljob"
 )
 
 // The tests in this file follow the advice of messages that appear only after a wait.
@@ -128,7 +128,7 @@ func TestRemedyForASlowQueryOnThePage(t *testing.T) {
 		if _, err := jobrun.Run(t.Context(), job, jobrun.Options{Store: bucket.Bucket, UntilIdle: true}); err != nil {
 			t.Fatal(err)
 		}
-		page := web.New(web.Options{Bucket: bucket, Clock: clock.Real(), Query: sql.QueryJob})
+		page := web.New(web.Options{Bucket: bucket, Clock: clock.Real(), Query: session.QueryJob})
 		defer page.Close()
 		req := httptest.NewRequestWithContext(t.Context(), "GET", "http://localhost/v1/jobs/j/query?sql=table+j.v", nil)
 		req.RemoteAddr = "127.0.0.1:1"
@@ -137,10 +137,10 @@ func TestRemedyForASlowQueryOnThePage(t *testing.T) {
 		if !strings.Contains(reply.Body.String(), "the query took longer than 5s: use sabot sql") {
 			t.Fatalf("the page replies with %s", reply.Body)
 		}
-		db := sql.Open(sql.Options{Bucket: bucket})
+		db := session.Open(session.Options{Bucket: bucket})
 		defer db.Close()
 		var rows strings.Builder
-		err := db.Session().Run(t.Context(), "query", "table j.v", sql.CSV(&rows))
+		err := db.Session().Run(t.Context(), "query", "table j.v", session.CSV(&rows))
 		if err != nil || rows.String() != "n\n1\n" {
 			t.Errorf("the shell's session returns %q and %v", &rows, err)
 		}

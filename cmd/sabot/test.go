@@ -13,7 +13,7 @@ import (
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/connectors/all"
 	"github.com/sabot-stream/sabot/internal/base/secret"
-	"github.com/sabot-stream/sabot/sql/jobtest"
+	"github.com/sabot-stream/sabot/sqljob/jobtest"
 )
 
 type testCmd struct {

@@ -22,9 +22,9 @@ import (
 	"github.com/sabot-stream/sabot/internal/base/secret"
 	"github.com/sabot-stream/sabot/internal/control"
 	"github.com/sabot-stream/sabot/internal/control/pb"
+	"github.com/sabot-stream/sabot/internal/sql/session"
 	"github.com/sabot-stream/sabot/internal/web"
 	"github.com/sabot-stream/sabot/objstore/bucketurl"
-	"github.com/sabot-stream/sabot/sql"
 )
 
 type uiCmd struct {
@@ -61,7 +61,7 @@ func (c uiCmd) Run(ctx context.Context, w io.Writer) error {
 		URL:          c.Bucket,
 		Job:          only,
 		Control:      func(job string) web.Control { return jobControl{coordinator{c.Coordinator, c.Security, job}} },
-		Query:        sql.QueryJob,
+		Query:        session.QueryJob,
 		ReadToken:    read,
 		ControlToken: act,
 		Clock:        clock.Real(),

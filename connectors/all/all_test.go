@@ -13,19 +13,19 @@ import (
 	"github.com/sabot-stream/sabot/connectors/schemaformats"
 	"github.com/sabot-stream/sabot/formats/avro"
 	"github.com/sabot-stream/sabot/internal/sql/frontend"
+	"github.com/sabot-stream/sabot/internal/sql/session"
 	"github.com/sabot-stream/sabot/jobfile"
 	"github.com/sabot-stream/sabot/objstore/mem"
 	"github.com/sabot-stream/sabot/run"
-	"github.com/sabot-stream/sabot/sql"
-	"github.com/sabot-stream/sabot/sql/sqljob"
+	"github.com/sabot-stream/sabot/sqljob"
 )
 
 // ask runs statements in a session with some connectors, and returns their results as CSV.
-func ask(t *testing.T, statements string, opt sql.Options) (string, error) {
-	db := sql.Open(opt)
+func ask(t *testing.T, statements string, opt session.Options) (string, error) {
+	db := session.Open(opt)
 	defer db.Close()
 	var out strings.Builder
-	err := db.Session().Run(t.Context(), "test", statements, sql.CSV(&out))
+	err := db.Session().Run(t.Context(), "test", statements, session.CSV(&out))
 	return out.String(), err
 }
 
@@ -80,7 +80,7 @@ func TestFilesThatNeedAnotherConnector(t *testing.T) {
 	t.Chdir(t.TempDir())
 	const setup = `copy (select 1 n) to 'a.avro';
 		create table t (n int) with (connector = 'iceberg', url = 'lake'); insert into t values (1)`
-	if _, err := ask(t, setup, sql.Options{Connectors: Connectors()}); err != nil {
+	if _, err := ask(t, setup, session.Options{Connectors: Connectors()}); err != nil {
 		t.Fatal(err)
 	}
 	for _, c := range []struct {
@@ -90,10 +90,10 @@ func TestFilesThatNeedAnotherConnector(t *testing.T) {
 		{"select n from 'a.avro'", "pass file.Connector(avro.Files{})", []option.Connector{file.Connector(avro.Files{})}},
 		{"select n from 'lake'", "pass iceberg.Connector or all.Connectors", Connectors()},
 	} {
-		if _, err := ask(t, c.query, sql.Options{}); !strings.Contains(fmt.Sprint(err), c.advice) {
+		if _, err := ask(t, c.query, session.Options{}); !strings.Contains(fmt.Sprint(err), c.advice) {
 			t.Errorf("%s: got the error %v, want one with %q", c.query, err, c.advice)
 		}
-		if got, err := ask(t, c.query, sql.Options{Connectors: c.remedy}); got != "n\n1\n" || err != nil {
+		if got, err := ask(t, c.query, session.Options{Connectors: c.remedy}); got != "n\n1\n" || err != nil {
 			t.Errorf("%s: got %q and the error %v after the remedy", c.query, got, err)
 		}
 	}
@@ -116,7 +116,7 @@ func TestConnectorOfTheProgram(t *testing.T) {
 		t.Fatal(err)
 	}
 	got, err := ask(t, table+"select total, (select count(*) from a) n from j.v",
-		sql.Options{Bucket: bucket, Connectors: []option.Connector{archive}})
+		session.Options{Bucket: bucket, Connectors: []option.Connector{archive}})
 	if got != "total,n\n3,2\n" || err != nil {
 		t.Errorf("got %q and the error %v", got, err)
 	}
@@ -133,7 +133,7 @@ func TestMetadataColumnsInAnyCase(t *testing.T) {
 		"(n int, _ROW bigint) with (file.url = 'a.jsonl')":                  "7,1",
 		`(n int, "_ROW" bigint) with (connector = 'file', url = 'a.jsonl')`: "7,99",
 	} {
-		got, err := ask(t, "create table t "+declaration+"; table t", sql.Options{})
+		got, err := ask(t, "create table t "+declaration+"; table t", session.Options{})
 		if !strings.HasSuffix(got, "\n"+want+"\n") || err != nil {
 			t.Errorf("%s: got %q and the error %v, want %s", declaration, got, err, want)
 		}
@@ -157,7 +157,7 @@ func TestMetadataColumnsInAnyCase(t *testing.T) {
 
 func TestOptionMetadataIsRefusedBesideAListOfColumns(t *testing.T) {
 	const table = "create table t (n int) with (connector = 'file', url = 'a.jsonl', metadata = true); table t"
-	if _, err := ask(t, table, sql.Options{}); !strings.Contains(fmt.Sprint(err), "declare _file text and _row bigint") {
+	if _, err := ask(t, table, session.Options{}); !strings.Contains(fmt.Sprint(err), "declare _file text and _row bigint") {
 		t.Errorf("got the error %v, want advice to declare the columns", err)
 	}
 }

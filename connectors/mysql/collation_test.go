@@ -13,11 +13,11 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/collation"
 	allconnectors "github.com/sabot-stream/sabot/connectors/all"
+	sqlsession "github.com/sabot-stream/sabot/internal/sql/session"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/objstore/mem"
 	"github.com/sabot-stream/sabot/run"
-	"github.com/sabot-stream/sabot/sql"
-	"github.com/sabot-stream/sabot/sql/sqljob"
+	"github.com/sabot-stream/sabot/sqljob"
 )
 
 // commonCollations returns the defaults of the server's versions, and the other collations in wide use.
@@ -229,11 +229,11 @@ func checkViews(t *testing.T, db *session, name string, random *rand.Rand) {
 		options := run.Options{Store: store, UntilIdle: true}
 		_, err := run.Run(t.Context(), sqljob.Parse("j.sql", script, nil, allconnectors.Connectors()...), options)
 		must(t, err)
-		reader := sql.Open(sql.Options{Bucket: store})
+		reader := sqlsession.Open(sqlsession.Options{Bucket: store})
 		defer reader.Close()
 		for i, query := range queries {
 			var out strings.Builder
-			must(t, reader.Session().Run(t.Context(), "test.sql", fmt.Sprint("table j.v", i), sql.CSV(&out)))
+			must(t, reader.Session().Run(t.Context(), "test.sql", fmt.Sprint("table j.v", i), sqlsession.CSV(&out)))
 			got, want := strings.Fields(out.String())[1:], db.Rows(query)
 			slices.Sort(got)
 			slices.Sort(want)
@@ -280,11 +280,11 @@ func TestTextFromJSON(t *testing.T) {
 		_, err = run.Run(t.Context(), sqljob.Parse("f.sql", "create materialized view v as "+ofComputed, nil), options)
 		must(t, err)
 		wants[ofComputed], wants["table f.v"] = wants["table j.v0"], wants["table j.v0"]
-		reader := sql.Open(sql.Options{Bucket: store})
+		reader := sqlsession.Open(sqlsession.Options{Bucket: store})
 		defer reader.Close()
 		for query, want := range wants {
 			var out strings.Builder
-			must(t, reader.Session().Run(t.Context(), "test.sql", query, sql.CSV(&out)))
+			must(t, reader.Session().Run(t.Context(), "test.sql", query, sqlsession.CSV(&out)))
 			got := strings.Fields(out.String())[1:]
 			slices.Sort(got)
 			slices.Sort(want)

@@ -11,17 +11,17 @@ import (
 	"time"
 
 	allconnectors "github.com/sabot-stream/sabot/connectors/all"
+	sqlsession "github.com/sabot-stream/sabot/internal/sql/session"
 	"github.com/sabot-stream/sabot/internal/testutil/servertest"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/objstore/mem"
 	"github.com/sabot-stream/sabot/run"
-	"github.com/sabot-stream/sabot/sql"
-	"github.com/sabot-stream/sabot/sql/sqljob"
+	"github.com/sabot-stream/sabot/sqljob"
 )
 
 func query(t *testing.T, script string) (csv string, err error) {
 	var out strings.Builder
-	err = sql.Open(sql.Options{Connectors: allconnectors.Connectors()}).Session().Run(t.Context(), "test.sql", script, sql.CSV(&out))
+	err = sqlsession.Open(sqlsession.Options{Connectors: allconnectors.Connectors()}).Session().Run(t.Context(), "test.sql", script, sqlsession.CSV(&out))
 	return out.String(), err
 }
 
@@ -169,10 +169,10 @@ func TestKeyWithAnUnknownCollation(t *testing.T) {
 		must(t, err)
 		db.Exec("update t set k = upper(k)")
 	}
-	reader := sql.Open(sql.Options{Bucket: store})
+	reader := sqlsession.Open(sqlsession.Options{Bucket: store})
 	defer reader.Close()
 	var out strings.Builder
-	must(t, reader.Session().Run(t.Context(), "test.sql", "table j.v", sql.CSV(&out)))
+	must(t, reader.Session().Run(t.Context(), "test.sql", "table j.v", sqlsession.CSV(&out)))
 	if want := "count,max\n1,订A\n"; out.String() != want {
 		t.Errorf("the view has %q, want %q", out.String(), want)
 	}
@@ -281,10 +281,10 @@ func TestADroppedColumnFailsOnlyItsView(t *testing.T) {
 		return run.Run(ctx, sqljob.Parse("shop.sql", script, nil, allconnectors.Connectors()...), options)
 	}
 	has := func(total string) bool {
-		reader := sql.Open(sql.Options{Bucket: store})
+		reader := sqlsession.Open(sqlsession.Options{Bucket: store})
 		defer reader.Close()
 		var out strings.Builder
-		must(t, reader.Session().Run(t.Context(), "test.sql", "table shop.total", sql.CSV(&out)))
+		must(t, reader.Session().Run(t.Context(), "test.sql", "table shop.total", sqlsession.CSV(&out)))
 		return out.String() == "sum\n"+total+"\n"
 	}
 	_, err := start(t.Context(), true)

@@ -8,7 +8,7 @@ import (
 
 	allconnectors "github.com/sabot-stream/sabot/connectors/all"
 	"github.com/sabot-stream/sabot/run"
-	"github.com/sabot-stream/sabot/sql/sqljob"
+	"github.com/sabot-stream/sabot/sqljob"
 )
 
 // The last sale follows all changes of the table, so only a heartbeat lets the job join it.

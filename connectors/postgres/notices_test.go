@@ -6,7 +6,7 @@ import (
 
 	"github.com/sabot-stream/sabot/connectors/postgres"
 	"github.com/sabot-stream/sabot/run"
-	"github.com/sabot-stream/sabot/sql/sqljob"
+	"github.com/sabot-stream/sabot/sqljob"
 )
 
 // The columns that the engine adds to a changelog must not pass for new columns of the table.

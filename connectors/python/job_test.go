@@ -11,12 +11,12 @@ import (
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/sql/session"
 	"github.com/sabot-stream/sabot/internal/testutil/runtest"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/objstore/file"
 	"github.com/sabot-stream/sabot/run"
-	"github.com/sabot-stream/sabot/sql"
-	"github.com/sabot-stream/sabot/sql/sqljob"
+	"github.com/sabot-stream/sabot/sqljob"
 )
 
 func newJob(t *testing.T, text string) *runtest.Workspace {
@@ -31,7 +31,7 @@ func wantRows(t *testing.T, w *runtest.Workspace, query, want string) {
 	bucket, err := file.Open(w.Bucket(), file.Options{})
 	check(t, err)
 	var out strings.Builder
-	check(t, sql.Open(sql.Options{Bucket: bucket}).Session().Run(t.Context(), "query", query, sql.CSV(&out)))
+	check(t, session.Open(session.Options{Bucket: bucket}).Session().Run(t.Context(), "query", query, session.CSV(&out)))
 	if got := strings.Join(strings.Fields(out.String())[1:], " "); got != want {
 		t.Fatalf("%s: got %q, want %q", query, got, want)
 	}
@@ -173,7 +173,7 @@ func TestSplitsMoveBetweenWorkers(t *testing.T) {
 		c.Wait(coordinator, "the rows", func(m *pb.Manifest) bool { return checkpoint.RowsRead(m) >= rows })
 	}
 	var out strings.Builder
-	check(t, sql.Open(sql.Options{Bucket: c.Bucket}).Session().Run(t.Context(), "q", "table meters.v", sql.CSV(&out)))
+	check(t, session.Open(session.Options{Bucket: c.Bucket}).Session().Run(t.Context(), "q", "table meters.v", session.CSV(&out)))
 	if !strings.HasSuffix(out.String(), "\n6,6\n") {
 		t.Error(out.String())
 	}

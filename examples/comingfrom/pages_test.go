@@ -15,12 +15,12 @@ import (
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/connectors/all"
+	"github.com/sabot-stream/sabot/internal/sql/session"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/jobfile"
 	"github.com/sabot-stream/sabot/objstore/mem"
 	"github.com/sabot-stream/sabot/run"
-	"github.com/sabot-stream/sabot/sql"
-	"github.com/sabot-stream/sabot/sql/jobtest"
+	"github.com/sabot-stream/sabot/sqljob/jobtest"
 )
 
 // block is a fenced block of a page. Its name follows the language. A name without an extension is
@@ -91,7 +91,7 @@ func inMemory() run.Options {
 func query(t *testing.T, o run.Options, job, text string) string {
 	t.Helper()
 	var out strings.Builder
-	check(t, sql.Open(sql.Options{Bucket: o.Store, Job: job}).Session().Run(t.Context(), "query", text, sql.CSV(&out)))
+	check(t, session.Open(session.Options{Bucket: o.Store, Job: job}).Session().Run(t.Context(), "query", text, session.CSV(&out)))
 	return out.String()
 }
 

@@ -23,6 +23,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors/conntest"
 	"github.com/sabot-stream/sabot/internal/parser"
 	"github.com/sabot-stream/sabot/internal/sql/declared"
+	"github.com/sabot-stream/sabot/internal/sql/session"
 	"github.com/sabot-stream/sabot/internal/testutil/freeport"
 	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
 	"github.com/sabot-stream/sabot/internal/testutil/mototest"
@@ -30,7 +31,6 @@ import (
 	"github.com/sabot-stream/sabot/jobfile"
 	"github.com/sabot-stream/sabot/objstore/file"
 	"github.com/sabot-stream/sabot/run"
-	"github.com/sabot-stream/sabot/sql"
 )
 
 // TestMain runs a job instead of the tests if this is a process of conntest.ChaosJob.
@@ -147,7 +147,7 @@ func (r *recipe) totals() string {
 	check(r.T, err)
 	var out strings.Builder
 	query := "table " + r.name + ".totals order by 1"
-	_ = sql.Open(sql.Options{Bucket: bucket}).Session().Run(r.Context(), "query", query, sql.CSV(&out))
+	_ = session.Open(session.Options{Bucket: bucket}).Session().Run(r.Context(), "query", query, session.CSV(&out))
 	_, rows, _ := strings.Cut(out.String(), "\n")
 	return rows
 }

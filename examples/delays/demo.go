@@ -12,8 +12,8 @@ import (
 	"strings"
 
 	"github.com/sabot-stream/sabot/internal/cli/sqltable"
+	"github.com/sabot-stream/sabot/internal/sql/session"
 	"github.com/sabot-stream/sabot/objstore/bucketurl"
-	"github.com/sabot-stream/sabot/sql"
 )
 
 const (
@@ -51,13 +51,13 @@ func demonstrate(ctx context.Context, w io.Writer) error {
 		return err
 	}
 	defer bucket.Close()
-	db := sql.Open(sql.Options{Bucket: bucket})
+	db := session.Open(session.Options{Bucket: bucket})
 	defer db.Close()
-	session := db.Session()
+	sess := db.Session()
 
 	fmt.Fprintf(w, "A job is a SQL script. This one is examples/delays/delays.sql:\n\n%s\n", indent(script))
 
-	count, err := addFlights(ctx, session, "week-1", "date < '2001-01-08'")
+	count, err := addFlights(ctx, sess, "week-1", "date < '2001-01-08'")
 	if err != nil {
 		return err
 	}
@@ -68,14 +68,14 @@ func demonstrate(ctx context.Context, w io.Writer) error {
 		return err
 	}
 	fmt.Fprintf(w, "2. That process has exited. The view is read from the bucket:\n\n%s\n\n", indent(viewQuery))
-	if err := show(ctx, w, session, viewQuery); err != nil {
+	if err := show(ctx, w, sess, viewQuery); err != nil {
 		return err
 	}
-	if err := session.Run(ctx, "demonstration", "CREATE TABLE earlier AS "+viewQuery, sql.CSV(io.Discard)); err != nil {
+	if err := sess.Run(ctx, "demonstration", "CREATE TABLE earlier AS "+viewQuery, session.CSV(io.Discard)); err != nil {
 		return err
 	}
 
-	if count, err = addFlights(ctx, session, "week-2", "date >= '2001-01-08'"); err != nil {
+	if count, err = addFlights(ctx, sess, "week-2", "date >= '2001-01-08'"); err != nil {
 		return err
 	}
 	fmt.Fprintf(w, "3. %s more flights arrive. A new process resumes from the bucket, and reads only these.\n\n", count)
@@ -83,7 +83,7 @@ func demonstrate(ctx context.Context, w io.Writer) error {
 		return err
 	}
 	fmt.Fprint(w, "4. This is what has changed in the view:\n\n")
-	if err := show(ctx, w, session, changesQuery); err != nil {
+	if err := show(ctx, w, sess, changesQuery); err != nil {
 		return err
 	}
 
@@ -98,15 +98,15 @@ func inputFile(name string) string { return inputDir + "/" + name + ".parquet" }
 
 // addFlights writes the flights that satisfy a condition to a new file in the job's input. It returns
 // their number, formatted for display.
-func addFlights(ctx context.Context, session *sql.Session, name, condition string) (string, error) {
+func addFlights(ctx context.Context, sess *session.Session, name, condition string) (string, error) {
 	flights := fmt.Sprintf("FROM '%s' WHERE %s", allFlights, condition)
 	write := fmt.Sprintf("COPY (SELECT * %s) TO '%s'", flights, inputFile(name))
-	if err := session.Run(ctx, "demonstration", write, sql.CSV(io.Discard)); err != nil {
+	if err := sess.Run(ctx, "demonstration", write, session.CSV(io.Discard)); err != nil {
 		return "", err
 	}
 	var count strings.Builder
 	query := "SELECT to_char(count(*), 'FM999,999') " + flights
-	err := session.Run(ctx, "demonstration", query, sqltable.New(&count, sqltable.Text, 0))
+	err := sess.Run(ctx, "demonstration", query, sqltable.New(&count, sqltable.Text, 0))
 	return strings.TrimSpace(count.String()), err
 }
 
@@ -137,9 +137,9 @@ func runJob(ctx context.Context, w io.Writer, flags ...string) error {
 }
 
 // show prints the result of a query.
-func show(ctx context.Context, w io.Writer, session *sql.Session, query string) error {
+func show(ctx context.Context, w io.Writer, sess *session.Session, query string) error {
 	var table strings.Builder
-	err := session.Run(ctx, "demonstration", query, sqltable.New(&table, sqltable.Aligned, 0))
+	err := sess.Run(ctx, "demonstration", query, sqltable.New(&table, sqltable.Aligned, 0))
 	fmt.Fprint(w, indent(table.String()))
 	return err
 }

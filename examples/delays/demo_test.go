@@ -14,13 +14,13 @@ import (
 	"testing"
 
 	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/internal/sql/session"
 	"github.com/sabot-stream/sabot/internal/testutil/golden"
 	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
 	"github.com/sabot-stream/sabot/internal/testutil/oracle"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/bucketurl"
-	"github.com/sabot-stream/sabot/sql"
 )
 
 // TestMain lets the test binary stand in for the program when jobCommand starts it.
@@ -87,10 +87,10 @@ func checkView(t *testing.T, bucket objstore.Bucket) {
 		want += fmt.Sprintf("%s,%d,%.1f\n", airport, counts[airport], means[airport])
 	}
 
-	db := sql.Open(sql.Options{Bucket: bucket})
+	db := session.Open(session.Options{Bucket: bucket})
 	defer db.Close()
 	var got strings.Builder
-	if err := db.Session().Run(t.Context(), "test", viewQuery, sql.CSV(&got)); err != nil {
+	if err := db.Session().Run(t.Context(), "test", viewQuery, session.CSV(&got)); err != nil {
 		t.Fatal(err)
 	}
 	if got.String() != want {

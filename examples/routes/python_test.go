@@ -13,21 +13,21 @@ import (
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/sql/session"
 	"github.com/sabot-stream/sabot/internal/testutil/runtest"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/objstore/mem"
 	"github.com/sabot-stream/sabot/run"
-	"github.com/sabot-stream/sabot/sql"
-	"github.com/sabot-stream/sabot/sql/sqljob"
+	"github.com/sabot-stream/sabot/sqljob"
 )
 
 const flights = "../../testdata/flights.parquet"
 
 func published(t *testing.T, folder string) []string {
 	var out strings.Builder
-	db := sql.Open(sql.Options{})
+	db := session.Open(session.Options{})
 	defer db.Close()
-	if err := db.Session().Run(t.Context(), "test", "select * from '"+folder+"/*.parquet'", sql.CSV(&out)); err != nil {
+	if err := db.Session().Run(t.Context(), "test", "select * from '"+folder+"/*.parquet'", session.CSV(&out)); err != nil {
 		t.Fatal(err)
 	}
 	return slices.Sorted(strings.Lines(out.String()))

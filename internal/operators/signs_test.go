@@ -121,7 +121,7 @@ func signedSamples(t *testing.T, in *arrow.Schema) map[plan.NodeKind][]signedSam
 
 // modelled are the kinds whose own tests compare them with models, also for rows that are taken back.
 // The operators of captured tables are compared with PostgreSQL in connectors/postgres, and those
-// of package arrange with ordinary joins in sql/sqljob. The tests of external calls, histories and
+// of package arrange with ordinary joins in sqljob. The tests of external calls, histories and
 // lookups from rows that change are there too.
 var modelled = []plan.NodeKind{plan.KindChanges, plan.KindFinal, plan.KindJoin, plan.KindLookup, plan.KindAggregate, plan.KindTop,
 	plan.KindOver, plan.KindDuring, plan.KindNormalize, plan.KindInserts, plan.KindBackfill, plan.KindIndex,

@@ -18,10 +18,10 @@ import (
 	"github.com/sabot-stream/sabot/internal/base/clock"
 	"github.com/sabot-stream/sabot/internal/control/clientview"
 	"github.com/sabot-stream/sabot/internal/control/savepoint"
+	"github.com/sabot-stream/sabot/internal/sql/session"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/run"
-	"github.com/sabot-stream/sabot/sql"
-	"github.com/sabot-stream/sabot/sql/sqljob"
+	"github.com/sabot-stream/sabot/sqljob"
 )
 
 // deep counts down from the cents of each order, and so fails once an order has more than 35.
@@ -146,8 +146,8 @@ func TestRunawayViewCanBeDropped(t *testing.T) {
 func TestRunawayViewIsUndone(t *testing.T) {
 	tier.Full(t)
 	s := startLargeShop(t)
-	statements, _ := sql.Parse("test", runaway)
-	err := s.db.ClientSession().Exec(t.Context(), statements[0], sql.CSV(io.Discard))
+	statements, _ := session.Parse("test", runaway)
+	err := s.db.ClientSession().Exec(t.Context(), statements[0], session.CSV(io.Discard))
 	if err == nil || !strings.Contains(err.Error(), "has held up the results of the script") {
 		t.Fatalf("got %v", err)
 	}
@@ -179,13 +179,13 @@ func TestDroppedViewOfAnotherJob(t *testing.T) {
 func TestCanceledStatementTakesEffect(t *testing.T) {
 	s := startShop(t, takesViews)
 	s.stop()
-	statements, _ := sql.Parse("test", big)
+	statements, _ := session.Parse("test", big)
 	// The job has no lease, so only the cancellation can end the statement early.
 	ctx, cancel := context.WithCancel(t.Context())
 	bucket := onPut{s.store.Bucket, cancel}
-	db := sql.Open(sql.Options{Bucket: bucket})
+	db := session.Open(session.Options{Bucket: bucket})
 	defer db.Close()
-	err := db.ClientSession().Exec(ctx, statements[0], sql.CSV(&strings.Builder{}))
+	err := db.ClientSession().Exec(ctx, statements[0], session.CSV(&strings.Builder{}))
 	if err == nil || !strings.Contains(err.Error(), "carries it out all the same") {
 		t.Errorf("got %v", err)
 	}

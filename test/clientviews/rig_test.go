@@ -16,21 +16,21 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/sql/backend"
+	"github.com/sabot-stream/sabot/internal/sql/session"
 	"github.com/sabot-stream/sabot/internal/startup"
 	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/mem"
 	"github.com/sabot-stream/sabot/run"
-	"github.com/sabot-stream/sabot/sql"
-	"github.com/sabot-stream/sabot/sql/sqljob"
+	"github.com/sabot-stream/sabot/sqljob"
 )
 
 // shop is a job over a table of orders that change, and a stream of clicks.
 type shop struct {
 	*testing.T
 	store  *checkpoint.Store
-	db     *sql.DB
+	db     *session.DB
 	folder string
 	files  int
 	script string // after the tables
@@ -47,7 +47,7 @@ const (
 func newShop(t *testing.T, script string) *shop {
 	s := &shop{T: t, folder: t.TempDir(), script: script}
 	s.store = &checkpoint.Store{Bucket: mem.New(), Paths: checkpoint.NewPaths("shop")}
-	s.db = sql.Open(sql.Options{Bucket: s.store.Bucket})
+	s.db = session.Open(session.Options{Bucket: s.store.Bucket})
 	t.Cleanup(func() { s.db.Close() })
 	s.order(1, "ann", 10)
 	s.order(2, "bob", 20)
@@ -169,11 +169,11 @@ type client struct {
 }
 
 func (s *shop) connect(grants ...string) client {
-	session := s.db.ClientSession()
+	sess := s.db.ClientSession()
 	if grants != nil {
-		session.Restrict(grants)
+		sess.Restrict(grants)
 	}
-	c := client{s, backend.New(session, 0)}
+	c := client{s, backend.New(sess, 0)}
 	c.do("set max_staleness = 0")
 	return c
 }
@@ -184,17 +184,17 @@ func (c client) try(script string) string {
 	defer cancel()
 	var words []string
 	c.session.Warn = func(message string) { words = append(words, "warning:", message) }
-	statements, err := sql.Parse("test", script)
+	statements, err := session.Parse("test", script)
 	for i := 0; err == nil && i < len(statements); i++ {
 		var out strings.Builder
-		if err = c.session.Exec(ctx, statements[i], sql.CSV(&out)); err != nil {
+		if err = c.session.Exec(ctx, statements[i], session.CSV(&out)); err != nil {
 			c.session.Fail()
 		}
 		c.session.Sync()
 		_, rows, _ := strings.Cut(out.String(), "\n")
 		words = append(words, strings.Fields(rows)...)
 	}
-	if e, ok := errors.AsType[*sql.Error](err); ok {
+	if e, ok := errors.AsType[*session.Error](err); ok {
 		rest, _, _ := strings.Cut(e.Source[e.Offset:], " ")
 		words = append(words, "error", string(e.State), "at", rest+":", e.Message)
 	} else if err != nil {

@@ -4,9 +4,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/sabot-stream/sabot/internal/sql/session"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/run"
-	"github.com/sabot-stream/sabot/sql"
 )
 
 func TestClientsCannotComputeWithSecrets(t *testing.T) {
@@ -132,7 +132,7 @@ func TestReadersGetNoCausesFromAJobWithSecrets(t *testing.T) {
 
 	// The first server still remembers the job's last leader.
 	s.db.Close()
-	s.db = sql.Open(sql.Options{Bucket: s.store.Bucket})
+	s.db = session.Open(session.Options{Bucket: s.store.Bucket})
 	c = s.connect("create:shop")
 	withholds("refresh materialized view shop.appended")
 }

@@ -8,9 +8,9 @@ import (
 	"testing"
 
 	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/internal/sql/session"
 	"github.com/sabot-stream/sabot/run"
-	"github.com/sabot-stream/sabot/sql"
-	"github.com/sabot-stream/sabot/sql/sqljob"
+	"github.com/sabot-stream/sabot/sqljob"
 	"github.com/sabot-stream/sabot/view"
 )
 
@@ -263,7 +263,7 @@ func TestLossNeedsConsent(t *testing.T) {
 func TestEditorOfThePage(t *testing.T) {
 	s := startShop(t, takesViews)
 	ask := func(text string, edit bool) error {
-		_, err := sql.QueryJob(t.Context(), view.Query{Bucket: s.store.Bucket, Job: "shop", Text: text, Edit: edit})
+		_, err := session.QueryJob(t.Context(), view.Query{Bucket: s.store.Bucket, Job: "shop", Text: text, Edit: edit})
 		return err
 	}
 	const create = "create materialized view v as table orders; create index on v (who)"

@@ -10,8 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/sabot-stream/sabot/internal/sql/session"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
-	"github.com/sabot-stream/sabot/sql"
 )
 
 var equivalentEdits = flag.Int("equivalent-edits", 4, "the histories for each query of TestEquivalentEdits")
@@ -127,9 +127,9 @@ func playEquivalentEdits(t *testing.T, query string, seed uint64) (accepted int)
 
 // query returns the rows of a one-off query, on one line.
 func (j *recordedJob) query(script string) string {
-	db := sql.Open(sql.Options{})
+	db := session.Open(session.Options{})
 	defer db.Close()
 	var out strings.Builder
-	j.check(db.Session().Run(j.t.Context(), "query", strings.ReplaceAll(script, "DIR", j.dir), sql.CSV(&out)))
+	j.check(db.Session().Run(j.t.Context(), "query", strings.ReplaceAll(script, "DIR", j.dir), session.CSV(&out)))
 	return strings.Join(strings.Fields(out.String()), " ")
 }

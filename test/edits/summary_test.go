@@ -12,7 +12,7 @@ import (
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/internal/testutil/golden"
 	"github.com/sabot-stream/sabot/run"
-	"github.com/sabot-stream/sabot/sql/sqljob"
+	"github.com/sabot-stream/sabot/sqljob"
 )
 
 // nameDigest matches the part of an operator's name that depends on the folder of its input.

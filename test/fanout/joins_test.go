@@ -11,11 +11,11 @@ import (
 	"testing/synctest"
 
 	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/internal/sql/session"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/objstore/mem"
 	"github.com/sabot-stream/sabot/run"
-	"github.com/sabot-stream/sabot/sql"
-	"github.com/sabot-stream/sabot/sql/sqljob"
+	"github.com/sabot-stream/sabot/sqljob"
 )
 
 const deltaJoins = `
@@ -55,11 +55,11 @@ func TestTasksReadTheIndexesOfEarlierWaves(t *testing.T) {
 	}
 	job := func() *sabot.Job { return sqljob.Parse("shop.sql", deltaJoins, map[string]string{"IN": folder}) }
 	rowsOf := func(t *testing.T, bucket *mem.Bucket) string {
-		db := sql.Open(sql.Options{Bucket: bucket})
+		db := session.Open(session.Options{Bucket: bucket})
 		defer db.Close()
 		var text strings.Builder
 		const query = "select * from shop.report order by 1; select * from shop.unsold order by 1"
-		if err := db.Session().Run(t.Context(), "query", query, sql.CSV(&text)); err != nil {
+		if err := db.Session().Run(t.Context(), "query", query, session.CSV(&text)); err != nil {
 			t.Fatal(err)
 		}
 		return text.String()

@@ -13,11 +13,11 @@ import (
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/internal/sql/session"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/objstore/mem"
 	"github.com/sabot-stream/sabot/run"
-	"github.com/sabot-stream/sabot/sql"
-	"github.com/sabot-stream/sabot/sql/sqljob"
+	"github.com/sabot-stream/sabot/sqljob"
 )
 
 // fiveViews has branches of different lengths, and joins of stages that are in different waves.
@@ -38,12 +38,12 @@ const fiveViews = `
 // viewRows returns the rows of the five views as CSV.
 func viewRows(t *testing.T, bucket *mem.Bucket) string {
 	t.Helper()
-	db := sql.Open(sql.Options{Bucket: bucket})
+	db := session.Open(session.Options{Bucket: bucket})
 	defer db.Close()
 	var text strings.Builder
 	for _, name := range []string{"shops", "sizes", "best", "shares", "ranges"} {
 		query := "select * from shop." + name + " order by 1, 2"
-		if err := db.Session().Run(t.Context(), "query", query, sql.CSV(&text)); err != nil {
+		if err := db.Session().Run(t.Context(), "query", query, session.CSV(&text)); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -6,18 +6,18 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/sabot-stream/sabot/internal/sql/session"
 	"github.com/sabot-stream/sabot/internal/testutil/mysqltest"
 	"github.com/sabot-stream/sabot/internal/testutil/servertest"
 	"github.com/sabot-stream/sabot/run"
-	"github.com/sabot-stream/sabot/sql"
 )
 
 // send runs statements as a client, and waits until the job has built their views.
 func (r *onDemandRig) send(script string) {
 	r.T.Helper()
-	db := sql.Open(sql.Options{Bucket: r.Bucket})
+	db := session.Open(session.Options{Bucket: r.Bucket})
 	defer db.Close()
-	if err := db.ClientSession().Run(r.Ctx, "client", script, sql.CSV(io.Discard)); err != nil {
+	if err := db.ClientSession().Run(r.Ctx, "client", script, session.CSV(io.Discard)); err != nil {
 		r.T.Fatal(err)
 	}
 }

@@ -8,12 +8,12 @@ import (
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/connectors/all"
+	"github.com/sabot-stream/sabot/internal/sql/session"
 	"github.com/sabot-stream/sabot/internal/testutil/mysqltest"
 	"github.com/sabot-stream/sabot/internal/testutil/runtest"
 	"github.com/sabot-stream/sabot/internal/testutil/servertest"
 	"github.com/sabot-stream/sabot/run"
-	"github.com/sabot-stream/sabot/sql"
-	"github.com/sabot-stream/sabot/sql/sqljob"
+	"github.com/sabot-stream/sabot/sqljob"
 )
 
 // onDemandRig runs the job meters, whose mirror db has no destination.
@@ -48,14 +48,14 @@ func (r *onDemandRig) setViews(views ...string) {
 
 // ask returns the sorted rows of a query over the bucket, or its error. Without grants, it may read everything.
 func (r *onDemandRig) ask(query string, grants ...string) string {
-	db := sql.Open(sql.Options{Bucket: r.Bucket})
+	db := session.Open(session.Options{Bucket: r.Bucket})
 	defer db.Close()
-	session := db.ClientSession()
+	sess := db.ClientSession()
 	if grants != nil {
-		session.Restrict(grants)
+		sess.Restrict(grants)
 	}
 	var out strings.Builder
-	if err := session.Run(r.Ctx, "query", query, sql.CSV(&out)); err != nil {
+	if err := sess.Run(r.Ctx, "query", query, session.CSV(&out)); err != nil {
 		return err.Error()
 	}
 	rows := strings.Split(strings.TrimSpace(out.String()), "\n")[1:]

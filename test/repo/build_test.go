@@ -70,7 +70,7 @@ func TestHeavyPackagesAreOptIn(t *testing.T) {
 // A job links a database or broker client only if it imports that connector, even if it is written
 // in SQL or YAML.
 func TestConnectorsAreOptIn(t *testing.T) {
-	packages := []string{"./run", "./sabottest", "./sql", "./sql/sqljob", "./sql/jobtest", "./jobfile",
+	packages := []string{"./run", "./sabottest", "./internal/sql/session", "./sqljob", "./sqljob/jobtest", "./jobfile",
 		"./examples/delays", "./examples/flights"}
 	mustNotLink(t, packages, "github.com/jackc/", "github.com/go-mysql-org/", "github.com/twmb/",
 		"github.com/aws/aws-sdk-go-v2/service/kinesis", "github.com/apache/iceberg-go", "github.com/substrait-io/")

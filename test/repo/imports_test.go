@@ -33,7 +33,7 @@ var layers = []struct {
 	{"runtime", []string{"internal/worker", "internal/coord", "test/engine/sim", "internal/control", "internal/control/telemetry",
 		"internal/worker/exchange", "internal/node/fanout", "internal/startup", "internal/startup/ownership", "internal/node",
 		"internal/control/verify", "internal/web", "view"}},
-	{"front ends", []string{"", "jobfile", "run", "connectors/", "sql", "internal/sql", "internal/cli",
+	{"front ends", []string{"", "jobfile", "run", "connectors/", "sqljob", "internal/sql", "internal/cli",
 		"internal/sql/frontend"}},
 	{"programs", []string{"cmd", "lambda", "examples", "sabottest", "bench", "localstack", "terraform", "test",
 		"internal/testutil", "internal/base/nosubstrait", "connectors/conntest", "connectors/all"}},
@@ -145,11 +145,11 @@ func TestHeavyImports(t *testing.T) {
 		"google.golang.org/protobuf": {"formats/protobuf", "checkpoint", "internal/edit", "internal/coord",
 			"internal/worker/compaction", "internal/worker", "internal/control", "internal/control/savepoint", "test/engine/sim",
 			"internal/node/fanout", "internal/startup", "internal/testutil/runtest", "cmd/sabot", "connectors/kinesis"},
-		"github.com/jackc/pgx": {"connectors/postgres", "internal/testutil/servertest", "sql/server", "bench/lookups",
+		"github.com/jackc/pgx": {"connectors/postgres", "internal/testutil/servertest", "internal/sql/server", "bench/lookups",
 			"bench/tpcc",
 			"bench/freshreads"},
 		"github.com/go-mysql-org":       {"connectors/mysql", "internal/testutil/mysqltest"},
-		"github.com/jeroenrinzema":      {"sql/server"},
+		"github.com/jeroenrinzema":      {"internal/sql/server"},
 		"github.com/apache/iceberg-go":  {"connectors/iceberg"},
 		"github.com/jotaen":             {"cmd/sabot"},
 		"github.com/reeflective":        {"internal/cli/sqlshell"},
@@ -194,7 +194,7 @@ func TestImportsOfAGoJobExcludeSQL(t *testing.T) {
 	}
 	for _, pkg := range strings.Fields(string(out)) {
 		isCompiler := within(pkg, module+"/internal/sql") && pkg != module+"/internal/parser"
-		if isCompiler || within(pkg, module+"/sql") || strings.Contains(pkg, "psql-wire") {
+		if isCompiler || within(pkg, module+"/sqljob") || strings.Contains(pkg, "psql-wire") {
 			t.Errorf("a job without SQL links %s", pkg)
 		}
 	}

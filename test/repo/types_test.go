@@ -16,7 +16,7 @@ import (
 // types to other systems, it should use types.LayoutOf or vector.Vector instead.
 func TestFewFunctionsEnumerateTypes(t *testing.T) {
 	const limit = 15
-	exempt := regexp.MustCompile(`^(arrow|formats|connectors|sql|internal/(rows|expr|codec|parser|sql))/|_test\.go$`)
+	exempt := regexp.MustCompile(`^(arrow|formats|connectors|sqljob|internal/(rows|expr|codec|parser|sql))/|_test\.go$`)
 	// The same type is spelled arrow.INT64, arrow.Int64Type, array.Int64, types.Int64 and so on.
 	typeName := regexp.MustCompile(`(?i)^(?:arrow(?:\.\w+Types)?|array|types)\.` +
 		`(null|bool|u?int\d+|float\d+|string|binary|date|timestamp|time|decimal\d+|list|struct|map)` +

@@ -18,13 +18,13 @@ import (
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/plan/outline"
 	"github.com/sabot-stream/sabot/internal/planner"
+	"github.com/sabot-stream/sabot/internal/sql/session"
 	"github.com/sabot-stream/sabot/internal/startup"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/mem"
 	"github.com/sabot-stream/sabot/run"
-	"github.com/sabot-stream/sabot/sql"
-	"github.com/sabot-stream/sabot/sql/sqljob"
+	"github.com/sabot-stream/sabot/sqljob"
 )
 
 var joinSeeds = flag.Int("joins", 3, "number of seeds in TestRandomSharedJoins")
@@ -126,10 +126,10 @@ func (w *warehouse) play() {
 // ask returns the rows of the last statement, sorted.
 func (w *warehouse) ask(statements string) string {
 	w.Helper()
-	db := sql.Open(sql.Options{Bucket: w.bucket})
+	db := session.Open(session.Options{Bucket: w.bucket})
 	defer db.Close()
 	var out strings.Builder
-	if err := db.Session().Run(w.Context(), "query", statements, sql.CSV(&out)); err != nil {
+	if err := db.Session().Run(w.Context(), "query", statements, session.CSV(&out)); err != nil {
 		w.Fatalf("%s: %v", statements, err)
 	}
 	return strings.Join(slices.Sorted(slices.Values(strings.Fields(out.String())[1:])), " ")

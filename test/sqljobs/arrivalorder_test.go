@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/sabot-stream/sabot/run"
-	"github.com/sabot-stream/sabot/sql/sqljob"
+	"github.com/sabot-stream/sabot/sqljob"
 )
 
 // The rows of each run arrive in the order of their ids, so a query that runs once can order by those.

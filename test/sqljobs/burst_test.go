@@ -13,7 +13,7 @@ import (
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/mem"
 	"github.com/sabot-stream/sabot/run"
-	"github.com/sabot-stream/sabot/sql/sqljob"
+	"github.com/sabot-stream/sabot/sqljob"
 )
 
 const slowSeries = "create materialized view v as select slow(i) from 'numbers.csv', generate_series(0, 99) i where k = 0"

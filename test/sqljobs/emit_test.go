@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sabot-stream/sabot/sql/sqljob"
+	"github.com/sabot-stream/sabot/sqljob"
 )
 
 const hourlyEvents = " select to_char(window_start, 'HH24') h, sum(id)::int s from tumble(events, '1 hour') group by window_start;"

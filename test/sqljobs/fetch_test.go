@@ -13,13 +13,13 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/sql/session"
 	"github.com/sabot-stream/sabot/internal/testutil/fault"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/mem"
 	"github.com/sabot-stream/sabot/run"
-	"github.com/sabot-stream/sabot/sql"
-	"github.com/sabot-stream/sabot/sql/sqljob"
+	"github.com/sabot-stream/sabot/sqljob"
 )
 
 // pagedJob is a job whose state exceeds the memory of its invocations.
@@ -108,7 +108,7 @@ func (j *pagedJob) want(what string, x traffic, ratio float64, trips int) {
 
 func (j *pagedJob) wantResult(query, want string) {
 	j.Helper()
-	db := sql.Open(sql.Options{Bucket: j.stored})
+	db := session.Open(session.Options{Bucket: j.stored})
 	defer db.Close()
 	if got := runOnce(j.T, db.Session(), query); got != want {
 		j.Errorf("%s gives %q, want %q", query, got, want)

@@ -19,12 +19,12 @@ import (
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/internal/base/clock"
+	"github.com/sabot-stream/sabot/internal/sql/session"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/jobfile"
 	"github.com/sabot-stream/sabot/objstore/mem"
 	"github.com/sabot-stream/sabot/run"
-	"github.com/sabot-stream/sabot/sql"
-	"github.com/sabot-stream/sabot/sql/sqljob"
+	"github.com/sabot-stream/sabot/sqljob"
 )
 
 const changingTable = `set max_bad = '100%'; create table t (id int primary key, k int, note int)
@@ -42,13 +42,13 @@ func service(t testing.TB, options string, handle http.HandlerFunc) string {
 		server.URL, options)
 }
 
-func runOnce(t *testing.T, session *sql.Session, script string) string {
-	return runFile(t, session, "test", script)
+func runOnce(t *testing.T, sess *session.Session, script string) string {
+	return runFile(t, sess, "test", script)
 }
 
-func runFile(t *testing.T, session *sql.Session, file, script string) string {
+func runFile(t *testing.T, sess *session.Session, file, script string) string {
 	var out strings.Builder
-	if err := session.Run(t.Context(), file, script, sql.CSV(&out)); err != nil {
+	if err := sess.Run(t.Context(), file, script, session.CSV(&out)); err != nil {
 		return err.Error()
 	}
 	return out.String()
@@ -85,7 +85,7 @@ func TestRetractionsMatchRandomAnswersUnderCrashes(t *testing.T) {
 		for id, k := range rows {
 			sums[k] += id
 		}
-		db := sql.Open(sql.Options{Bucket: s.bucket})
+		db := session.Open(session.Options{Bucket: s.bucket})
 		got := strings.Fields(runOnce(t, db.Session(), "select k, ids from shop.v"))[1:]
 		db.Close()
 		if len(got) < len(sums)/2 {
@@ -173,12 +173,12 @@ func TestFunctionErrors(t *testing.T) {
 		{true, "create temp function f() returns int return (select 1 from 'x.csv')", "permission denied"},
 		{true, "create temp function f() returns int return 42; select f()", "f\n42"},
 	} {
-		db := sql.Open(sql.Options{})
-		session := db.Session()
+		db := session.Open(session.Options{})
+		sess := db.Session()
 		if c.isClient {
-			session = db.ClientSession()
+			sess = db.ClientSession()
 		}
-		if got := runOnce(t, session, c.script); !strings.Contains(got, c.want) {
+		if got := runOnce(t, sess, c.script); !strings.Contains(got, c.want) {
 			t.Errorf("%s\ngives %q, want %q", c.script, got, c.want)
 		}
 		db.Close()
@@ -270,10 +270,10 @@ func BenchmarkSlowService(b *testing.B) {
 }
 
 func TestFunctionsInOtherConstructs(t *testing.T) {
-	db := sql.Open(sql.Options{})
+	db := session.Open(session.Options{})
 	defer db.Close()
-	session := db.Session()
-	runOnce(t, session, service(t, "", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, 2) })+`
+	sess := db.Session()
+	runOnce(t, sess, service(t, "", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, 2) })+`
 		create table t as select 1 a;
 		create function ask(x int) returns int return model(to_jsonb(x))::int;
 		create function upper(x text) returns text return x;
@@ -294,7 +294,7 @@ func TestFunctionsInOtherConstructs(t *testing.T) {
 		{fmt.Sprintf("with recursive q(n) as (select ask(1)), "+count, ", q where i < n"), "IMMUTABLE"},
 		{fmt.Sprintf("select (with recursive "+count+") from (select ask(1) n) q", " where i < n"), "IMMUTABLE"},
 	} {
-		if got := runOnce(t, session, c.query); !strings.Contains(got, c.want) {
+		if got := runOnce(t, sess, c.query); !strings.Contains(got, c.want) {
 			t.Errorf("%s: got %q, want %q", c.query, got, c.want)
 		}
 	}
@@ -313,9 +313,9 @@ func TestPythonBodies(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	db := sql.Open(sql.Options{})
+	db := session.Open(session.Options{})
 	defer db.Close()
-	session := db.Session()
+	sess := db.Session()
 	for body, want := range map[string]string{
 		"import installed\nreturn installed.answer":                     "f\n42",
 		"import planted\nreturn 1":                                      "No module named 'planted'",
@@ -332,27 +332,27 @@ func TestPythonBodies(t *testing.T) {
 		"print(x)\nreturn None":                                         "never returns a value",
 	} {
 		script := "create or replace function f(x int) returns int language python as $$\n" + body + "\n$$; select f(1)"
-		if got := runOnce(t, session, script); !strings.Contains(got, want) {
+		if got := runOnce(t, sess, script); !strings.Contains(got, want) {
 			t.Errorf("%s\ngives %q, want %q", body, got, want)
 		}
 	}
 	const constant = "create function c() returns int language python as 'def c(): return 7'; select c()"
-	if got := runOnce(t, session, constant); !strings.Contains(got, "c\n7") {
+	if got := runOnce(t, sess, constant); !strings.Contains(got, "c\n7") {
 		t.Errorf("a function without parameters gives %q", got)
 	}
 }
 
 func TestPythonMustReturnValidText(t *testing.T) {
 	tier.Integration(t)
-	db := sql.Open(sql.Options{})
+	db := session.Open(session.Options{})
 	defer db.Close()
-	session := db.Session()
-	runOnce(t, session, `create function one(n int) returns text language python as 'return chr(n)';
+	sess := db.Session()
+	runOnce(t, sess, `create function one(n int) returns text language python as 'return chr(n)';
 		create function list(n int) returns text[] language python as 'return [chr(n)]';
 		create function document(n int) returns jsonb language python as 'return [chr(n)]'`)
 	for _, function := range []string{"one", "list", "document"} {
 		for code, want := range map[int]string{0xe9: "é", 0xd800: "surrogates not allowed"} {
-			if got := runOnce(t, session, fmt.Sprintf("select %s(%d)", function, code)); !strings.Contains(got, want) {
+			if got := runOnce(t, sess, fmt.Sprintf("select %s(%d)", function, code)); !strings.Contains(got, want) {
 				t.Errorf("%s(%#x): got %q, want %q", function, code, got, want)
 			}
 		}

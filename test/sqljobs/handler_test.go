@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/sabot-stream/sabot/internal/sql/session"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
-	"github.com/sabot-stream/sabot/sql"
 )
 
 func TestPythonHandlers(t *testing.T) {
@@ -31,9 +31,9 @@ func TestPythonHandlers(t *testing.T) {
 	} {
 		write(t, name, text)
 	}
-	db := sql.Open(sql.Options{})
+	db := session.Open(session.Options{})
 	defer db.Close()
-	session := db.Session()
+	sess := db.Session()
 	for handler, want := range map[string]string{
 		"rules:add":             "11",
 		"app.model:Model.score": "7",
@@ -50,12 +50,12 @@ func TestPythonHandlers(t *testing.T) {
 	} {
 		script := fmt.Sprintf(`create or replace function f(x int) returns int language python
 			with (handler = '%s', timeout = '100ms'); select f(1)`, handler)
-		if got := runFile(t, session, "job/job.sql", script); !strings.Contains(got, want) {
+		if got := runFile(t, sess, "job/job.sql", script); !strings.Contains(got, want) {
 			t.Errorf("%s gives %q, want %q", handler, got, want)
 		}
 	}
 	const script = "create function g(x int) returns int language python with (handler = 'elsewhere:f')"
-	if got := runFile(t, session, "<command>", script); !strings.Contains(got, "No module named") {
+	if got := runFile(t, sess, "<command>", script); !strings.Contains(got, "No module named") {
 		t.Errorf("a script without a file imports from the working folder: %q", got)
 	}
 }
@@ -63,7 +63,7 @@ func TestPythonHandlers(t *testing.T) {
 // A process that a function has started ends with its interpreter.
 func TestPythonLeavesNoProcesses(t *testing.T) {
 	tier.Integration(t)
-	db := sql.Open(sql.Options{})
+	db := session.Open(session.Options{})
 	pid := strings.Fields(runOnce(t, db.Session(), `create function f() returns int language python as $$
 		import subprocess
 		return subprocess.Popen(["sleep", "999"]).pid $$; select f()`))[1]

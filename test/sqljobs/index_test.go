@@ -22,15 +22,15 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors/postgres"
+	"github.com/sabot-stream/sabot/internal/sql/server"
+	"github.com/sabot-stream/sabot/internal/sql/session"
 	"github.com/sabot-stream/sabot/internal/testutil/fault"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/bucketurl"
 	"github.com/sabot-stream/sabot/objstore/mem"
 	"github.com/sabot-stream/sabot/run"
-	"github.com/sabot-stream/sabot/sql"
-	"github.com/sabot-stream/sabot/sql/server"
-	"github.com/sabot-stream/sabot/sql/sqljob"
+	"github.com/sabot-stream/sabot/sqljob"
 	"github.com/sabot-stream/sabot/view"
 )
 
@@ -278,10 +278,10 @@ func TestIndexesEqualTheirViewsAtEveryCommit(t *testing.T) {
 				want += total * factor
 			}
 		}
-		db := sql.Open(sql.Options{Bucket: s.bucket})
+		db := session.Open(session.Options{Bucket: s.bucket})
 		defer db.Close()
 		var got strings.Builder
-		err := db.Session().Run(t.Context(), "test", "select sum(s) from shop.sums where s >= 90", sql.CSV(&got))
+		err := db.Session().Run(t.Context(), "test", "select sum(s) from shop.sums where s >= 90", session.CSV(&got))
 		if err != nil || got.String() != fmt.Sprintf("sum\n%d\n", want) {
 			t.Errorf("got %q, %v, want %d", got.String(), err, want)
 		}
@@ -298,7 +298,7 @@ func serve(t *testing.T) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	db, done := sql.Open(sql.Options{Bucket: bucket}), make(chan error)
+	db, done := session.Open(session.Options{Bucket: bucket}), make(chan error)
 	go func() {
 		done <- server.Serve(t.Context(), l, db, server.Options{Connections: 4, Log: slog.New(slog.DiscardHandler)})
 	}()

@@ -11,7 +11,7 @@ import (
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/objstore/mem"
 	"github.com/sabot-stream/sabot/run"
-	"github.com/sabot-stream/sabot/sql/sqljob"
+	"github.com/sabot-stream/sabot/sqljob"
 )
 
 // SQL renames the columns of a window before it ranks them. Many of these counts are tied.

@@ -9,11 +9,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/sabot-stream/sabot/internal/sql/session"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/objstore/mem"
 	"github.com/sabot-stream/sabot/run"
-	"github.com/sabot-stream/sabot/sql"
-	"github.com/sabot-stream/sabot/sql/sqljob"
+	"github.com/sabot-stream/sabot/sqljob"
 )
 
 const timedRows = `set max_bad = '100%';
@@ -122,10 +122,10 @@ func TestProcessFunctionEqualsItsModel(t *testing.T) {
 
 func TestProcessFunctionCalls(t *testing.T) {
 	tier.Integration(t)
-	db := sql.Open(sql.Options{})
+	db := session.Open(session.Options{})
 	defer db.Close()
-	session := db.Session()
-	runOnce(t, session, `create table t as select 'a' state, 1.5 d, date '2001-02-03' "the day", array[1] l,
+	sess := db.Session()
+	runOnce(t, sess, `create table t as select 'a' state, 1.5 d, date '2001-02-03' "the day", array[1] l,
 		timestamptz '2001-01-01 00:00Z' + i * interval '1 hour' as at, i from generate_series(1, 2) i`)
 	const ordered = "table t partition by state order by at"
 	for _, c := range []struct{ body, from, want string }{
@@ -167,7 +167,7 @@ func TestProcessFunctionCalls(t *testing.T) {
 	} {
 		script := fmt.Sprintf("create or replace function f(table) returns table (x text) language python with "+
 			"(timeout = '1s') as $$\n\t%s\n$$; select * from f(%s) order by x", c.body, c.from)
-		if got := runOnce(t, session, script); !strings.Contains(got, c.want) {
+		if got := runOnce(t, sess, script); !strings.Contains(got, c.want) {
 			t.Errorf("%s\nover %s gives %.500q, want %q", c.body, c.from, got, c.want)
 		}
 	}
@@ -283,16 +283,16 @@ func TestProcessFunctionAfterTheEndOfItsInput(t *testing.T) {
 
 func TestQueriesShareTheCodeOfAProcessFunction(t *testing.T) {
 	tier.Integration(t)
-	db := sql.Open(sql.Options{})
+	db := session.Open(session.Options{})
 	defer db.Close()
-	session := db.Session()
-	runOnce(t, session, `create function f(table) returns table (loads int) language python as $$
+	sess := db.Session()
+	runOnce(t, sess, `create function f(table) returns table (loads int) language python as $$
 		GD["loads"] = GD.get("loads", 0) + 1
 		def f(key, row):
 			yield GD
 	$$`)
 	const query = "select * from f(table (select 1 a))"
-	first, second := runOnce(t, session, query), runOnce(t, session, query)
+	first, second := runOnce(t, sess, query), runOnce(t, sess, query)
 	if first != "loads\n2\n" || second != first {
 		t.Errorf("got %q and %q, want one load for the check and one for both queries", first, second)
 	}

@@ -13,12 +13,12 @@ import (
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/internal/base/clock"
+	"github.com/sabot-stream/sabot/internal/sql/session"
 	"github.com/sabot-stream/sabot/internal/testutil/fault"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/mem"
 	"github.com/sabot-stream/sabot/run"
-	"github.com/sabot-stream/sabot/sql"
-	"github.com/sabot-stream/sabot/sql/sqljob"
+	"github.com/sabot-stream/sabot/sqljob"
 )
 
 // slowFunction is the function slow(k), which returns its argument.
@@ -59,7 +59,7 @@ func writeNumbers(t *testing.T, n int) {
 
 func expectRow(t *testing.T, bucket objstore.Bucket, query, want string) {
 	t.Helper()
-	db := sql.Open(sql.Options{Bucket: bucket})
+	db := session.Open(session.Options{Bucket: bucket})
 	defer db.Close()
 	if got := runOnce(t, db.Session(), query); !strings.HasSuffix(got, "\n"+want+"\n") {
 		t.Errorf("%s gives %q, want %s", query, got, want)

@@ -14,13 +14,13 @@ import (
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/sql/session"
 	"github.com/sabot-stream/sabot/internal/testutil/fault"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/mem"
 	"github.com/sabot-stream/sabot/run"
-	"github.com/sabot-stream/sabot/sql"
-	"github.com/sabot-stream/sabot/sql/sqljob"
+	"github.com/sabot-stream/sabot/sqljob"
 )
 
 // trickle is a job with a few views and a sink, which reads ten rows a second in virtual time.
@@ -78,7 +78,7 @@ func (s *trickle) manifest() *pb.Manifest {
 // check compares the views, as of a clause that may be empty, with the first rows of the input.
 func (s *trickle) check(asOf string, rows int64) {
 	s.Helper()
-	db := sql.Open(sql.Options{Bucket: s.bucket})
+	db := session.Open(session.Options{Bucket: s.bucket})
 	defer db.Close()
 	sales := fmt.Sprintf("(select * from 'sales.csv' where id < %d) sales", rows)
 	queries := map[string]string{"shops": "select shop, count(*) as n from " + sales + " group by shop"}
@@ -90,8 +90,8 @@ func (s *trickle) check(asOf string, rows int64) {
 	for name, query := range queries {
 		var got, want strings.Builder
 		err := errors.Join(
-			db.Session().Run(s.Context(), "view", "select * from shop."+name+asOf+" order by 1", sql.CSV(&got)),
-			db.Session().Run(s.Context(), "oracle", query+" order by 1", sql.CSV(&want)))
+			db.Session().Run(s.Context(), "view", "select * from shop."+name+asOf+" order by 1", session.CSV(&got)),
+			db.Session().Run(s.Context(), "oracle", query+" order by 1", session.CSV(&want)))
 		if err != nil || got.String() != want.String() {
 			s.Fatalf("after %d rows, %s%s is\n%s\nwant\n%s\nerror: %v", rows, name, asOf, &got, &want, err)
 		}

@@ -11,10 +11,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/sabot-stream/sabot/internal/sql/session"
 	"github.com/sabot-stream/sabot/objstore/mem"
 	"github.com/sabot-stream/sabot/run"
-	"github.com/sabot-stream/sabot/sql"
-	"github.com/sabot-stream/sabot/sql/sqljob"
+	"github.com/sabot-stream/sabot/sqljob"
 )
 
 // writeTicks writes rows that are up to 20 seconds out of order. All values differ, but not all times.
@@ -33,7 +33,7 @@ func writeTicks(t *testing.T, path string, r *rand.Rand) {
 func answer(t *testing.T, script string) []string {
 	t.Helper()
 	var out strings.Builder
-	if err := sql.Open(sql.Options{}).Session().Run(t.Context(), "oracle", script, sql.CSV(&out)); err != nil {
+	if err := session.Open(session.Options{}).Session().Run(t.Context(), "oracle", script, session.CSV(&out)); err != nil {
 		t.Fatal(err)
 	}
 	return slices.Sorted(strings.Lines(out.String()))

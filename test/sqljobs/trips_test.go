@@ -10,13 +10,13 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/internal/sql/session"
 	"github.com/sabot-stream/sabot/internal/testutil/fault"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/bucketurl"
 	"github.com/sabot-stream/sabot/objstore/mem"
 	"github.com/sabot-stream/sabot/run"
-	"github.com/sabot-stream/sabot/sql"
-	"github.com/sabot-stream/sabot/sql/sqljob"
+	"github.com/sabot-stream/sabot/sqljob"
 )
 
 // remoteJob is a job whose state, input and output are behind one network. It must be used in a
@@ -140,7 +140,7 @@ func TestTripsOfWokenInvocations(t *testing.T) {
 		if trips[invocations*3/4] > 3 {
 			t.Errorf("the invocations take %v trips", trips)
 		}
-		db := sql.Open(sql.Options{Bucket: j.state})
+		db := session.Open(session.Options{Bucket: j.state})
 		defer db.Close()
 		if got := runOnce(t, db.Session(), "select count from shop.v"); got != "count\n41\n41\n" {
 			t.Errorf("the query gives %q", got)
@@ -151,7 +151,7 @@ func TestTripsOfWokenInvocations(t *testing.T) {
 func TestTripsOfQueries(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		j := newRemoteJob(t, 1)
-		db := sql.Open(sql.Options{Bucket: j.state})
+		db := session.Open(session.Options{Bucket: j.state})
 		defer db.Close()
 		query := func() {
 			j.Reset()

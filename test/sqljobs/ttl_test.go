@@ -8,10 +8,10 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/internal/sql/session"
 	"github.com/sabot-stream/sabot/internal/testutil/runtest"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/objstore/file"
-	"github.com/sabot-stream/sabot/sql"
 	"github.com/sabot-stream/sabot/view"
 )
 
@@ -57,7 +57,7 @@ func (j *ttlJob) wantRows(query string, want ...string) {
 	bucket, err := file.Open(j.Bucket(), file.Options{})
 	j.Check(err)
 	var out strings.Builder
-	j.Check(sql.Open(sql.Options{Bucket: bucket}).Session().Run(j.Context(), "query", query, sql.CSV(&out)))
+	j.Check(session.Open(session.Options{Bucket: bucket}).Session().Run(j.Context(), "query", query, session.CSV(&out)))
 	if got := slices.Sorted(slices.Values(strings.Fields(out.String())[1:])); !slices.Equal(got, want) {
 		j.Fatalf("%s: got %q, want %q", query, got, want)
 	}

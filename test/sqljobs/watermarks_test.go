@@ -10,11 +10,11 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/sabot-stream/sabot/internal/sql/session"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/mem"
 	"github.com/sabot-stream/sabot/run"
-	"github.com/sabot-stream/sabot/sql"
-	"github.com/sabot-stream/sabot/sql/sqljob"
+	"github.com/sabot-stream/sabot/sqljob"
 )
 
 // hourlyJob counts the rows of e*.csv by hour, in virtual time, which starts at midnight.
@@ -63,7 +63,7 @@ func (j hourlyJob) runFor(d time.Duration, o run.Options) {
 func (j hourlyJob) want(query, want string) {
 	j.Helper()
 	var out strings.Builder
-	if err := sql.Open(sql.Options{Bucket: j.bucket}).Session().Run(j.Context(), "q", query, sql.CSV(&out)); err != nil {
+	if err := session.Open(session.Options{Bucket: j.bucket}).Session().Run(j.Context(), "q", query, session.CSV(&out)); err != nil {
 		j.Fatal(err)
 	}
 	if _, got, _ := strings.Cut(strings.TrimSpace(out.String()), "\n"); got != want {

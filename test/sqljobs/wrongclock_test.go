@@ -16,12 +16,12 @@ import (
 	"github.com/sabot-stream/sabot/internal/control/health"
 	"github.com/sabot-stream/sabot/internal/control/savepoint"
 	"github.com/sabot-stream/sabot/internal/node"
+	"github.com/sabot-stream/sabot/internal/sql/session"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/file"
 	"github.com/sabot-stream/sabot/run"
-	"github.com/sabot-stream/sabot/sql"
-	"github.com/sabot-stream/sabot/sql/sqljob"
+	"github.com/sabot-stream/sabot/sqljob"
 )
 
 const day = 24 * time.Hour
@@ -91,11 +91,11 @@ func (j clockedJob) runUnchecked(ahead time.Duration) {
 // warnsOfClock reports whether the readers and the status warn of the clock. They must agree.
 func (j clockedJob) warnsOfClock() bool {
 	j.Helper()
-	db, warnings := sql.Open(sql.Options{Bucket: j.bucket}), ""
+	db, warnings := session.Open(session.Options{Bucket: j.bucket}), ""
 	defer db.Close()
-	session := db.Session()
-	session.Warn = func(message string) { warnings += message }
-	if err := session.Run(j.Context(), "query", "table shop.recent", sql.CSV(io.Discard)); err != nil {
+	sess := db.Session()
+	sess.Warn = func(message string) { warnings += message }
+	if err := sess.Run(j.Context(), "query", "table shop.recent", session.CSV(io.Discard)); err != nil {
 		j.Fatal(err)
 	}
 	problems := strings.Join(health.Assess(j.manifest(), time.Now()).Problems, "")

@@ -24,12 +24,12 @@ import (
 	"github.com/sabot-stream/sabot/formats/avro"
 	"github.com/sabot-stream/sabot/internal/base/clock"
 	"github.com/sabot-stream/sabot/internal/sql/algebra"
+	"github.com/sabot-stream/sabot/internal/sql/session"
 	"github.com/sabot-stream/sabot/internal/storage/metered"
 	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/mem"
 	"github.com/sabot-stream/sabot/run"
-	"github.com/sabot-stream/sabot/sql"
 	"github.com/sabot-stream/sabot/view"
 )
 
@@ -67,10 +67,10 @@ func finishShop(t *testing.T, bucket objstore.Bucket, n int) {
 }
 
 func askBucket(t *testing.T, bucket objstore.Bucket, text string) (string, error) {
-	db := sql.Open(sql.Options{Bucket: bucket, Connectors: []option.Connector{file.Connector(avro.Files{})}})
+	db := session.Open(session.Options{Bucket: bucket, Connectors: []option.Connector{file.Connector(avro.Files{})}})
 	defer db.Close()
 	var out strings.Builder
-	err := db.Session().Run(t.Context(), "test", text, sql.CSV(&out))
+	err := db.Session().Run(t.Context(), "test", text, session.CSV(&out))
 	return strings.Join(strings.Fields(out.String()), " "), err
 }
 
@@ -165,15 +165,15 @@ func TestStatementStartsOverIfItsCommitIsCollected(t *testing.T) {
 func TestPinnedSessionFailsIfItsCommitIsCollected(t *testing.T) {
 	bucket := mem.New()
 	finishShop(t, bucket, 3000)
-	db := sql.Open(sql.Options{Bucket: bucket})
+	db := session.Open(session.Options{Bucket: bucket})
 	defer db.Close()
 	s := db.Session()
-	read := func() error { return s.Run(t.Context(), "test", "table shop.orders", sql.CSV(io.Discard)) }
+	read := func() error { return s.Run(t.Context(), "test", "table shop.orders", session.CSV(io.Discard)) }
 	if err := errors.Join(s.Pin(t.Context(), ""), read()); err != nil {
 		t.Fatal(err)
 	}
 	finishShop(t, bucket, 6)
-	if e, _ := errors.AsType[*sql.Error](read()); e == nil || e.State != sqlstate.SerializationFailure {
+	if e, _ := errors.AsType[*session.Error](read()); e == nil || e.State != sqlstate.SerializationFailure {
 		t.Errorf("got %v, want a serialization failure", e)
 	}
 	s.Unpin()
@@ -186,16 +186,16 @@ func TestPinnedSessionFailsIfItsCommitIsCollected(t *testing.T) {
 func TestBindingReadsTheBucketWithoutTheLock(t *testing.T) {
 	bucket := mem.New()
 	finishShop(t, bucket, 3)
-	var db *sql.DB
+	var db *session.DB
 	exec := func(text string) string {
 		var out strings.Builder
-		if err := db.Session().Run(t.Context(), "test", text, sql.CSV(&out)); err != nil {
+		if err := db.Session().Run(t.Context(), "test", text, session.CSV(&out)); err != nil {
 			t.Error(err)
 		}
 		return out.String()
 	}
 	insert := func(metered.Call) { exec("insert into t values (1)") }
-	db = sql.Open(sql.Options{Bucket: metered.Wrap(bucket, clock.Real(), insert, nil), Timeout: 10 * time.Second})
+	db = session.Open(session.Options{Bucket: metered.Wrap(bucket, clock.Real(), insert, nil), Timeout: 10 * time.Second})
 	exec("create table t (a int)")
 	got := exec(`select (select count(*) from t) as a, (select count(*) from pg_matviews), (select count(*) from t)`)
 	if n := strings.Fields(exec("select count(*) from t"))[1]; n == "0" || got != "a,count,count\n"+n+",3,"+n+"\n" {
@@ -205,12 +205,12 @@ func TestBindingReadsTheBucketWithoutTheLock(t *testing.T) {
 
 func TestInputsOfAQuery(t *testing.T) {
 	bucket, path := mem.New(), filepath.Join(t.TempDir(), "a.csv")
-	s := sql.Open(sql.Options{Bucket: bucket}).Session()
-	exec := func(text string, inputs *sql.Inputs) {
-		statements, err := sql.Parse("test", text)
+	s := session.Open(session.Options{Bucket: bucket}).Session()
+	exec := func(text string, inputs *session.Inputs) {
+		statements, err := session.Parse("test", text)
 		if err == nil {
 			statements[0].Inputs = inputs
-			err = s.Exec(t.Context(), statements[0], sql.CSV(io.Discard))
+			err = s.Exec(t.Context(), statements[0], session.CSV(io.Discard))
 		}
 		if err != nil {
 			t.Fatal(err)
@@ -233,7 +233,7 @@ func TestInputsOfAQuery(t *testing.T) {
 		"shop.thirds":    func() { finishShop(t, bucket, 6) },
 		"now()":          nil,
 	} {
-		var inputs sql.Inputs
+		var inputs session.Inputs
 		exec("select * from "+from, &inputs)
 		if change != nil {
 			if inputs.Changed(t.Context()) {
@@ -251,7 +251,7 @@ func TestQueryJobIsConfined(t *testing.T) {
 	bucket := mem.New()
 	finishShop(t, bucket, 2000)
 	ask := func(job, text string) (view.Answer, error) {
-		return sql.QueryJob(t.Context(),
+		return session.QueryJob(t.Context(),
 			view.Query{Bucket: bucket, Job: job, Text: text, Memory: 1 << 20, Rows: 5, Bytes: 1000})
 	}
 	if a, err := ask("shop", "select * from orders"); err != nil || len(a.Rows) != 5 || !a.More {
@@ -266,7 +266,7 @@ func TestQueryJobIsConfined(t *testing.T) {
 		{"shop", "select 1; create table t (a int)", ""},
 	} {
 		_, err := ask(c[0], c[1])
-		e, _ := errors.AsType[*sql.Error](err)
+		e, _ := errors.AsType[*session.Error](err)
 		if sabot.KindOf(err) != sabot.Invalid || (c[2] != "" && (e == nil || string(e.State) != c[2])) {
 			t.Errorf("%s: got %v, want a refusal with the state %q", c[1], err, c[2])
 		}

@@ -5,9 +5,9 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/sabot-stream/sabot/internal/sql/session"
 	"github.com/sabot-stream/sabot/internal/testutil/fault"
 	"github.com/sabot-stream/sabot/run"
-	"github.com/sabot-stream/sabot/sql"
 )
 
 // In virtual time, the check for a failed job does not expire between two statements.
@@ -15,14 +15,14 @@ func TestSessionsShareTheCacheAndSeeEachCommit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		shop := newTill(t)
 		bucket := fault.Wrap(shop.bucket, nil)
-		db := sql.Open(sql.Options{Bucket: bucket})
+		db := session.Open(session.Options{Bucket: bucket})
 		defer db.Close()
 		lookUp := func(want string) (requests int) {
 			t.Helper()
 			var out strings.Builder
 			before := len(bucket.Calls())
 			err := db.ClientSession().Run(t.Context(), "test", "select cents from shop.totals where shop = 'a'",
-				sql.CSV(&out))
+				session.CSV(&out))
 			if err != nil || out.String() != "cents\n"+want+"\n" {
 				t.Errorf("got %q, %v, want %s", &out, err, want)
 			}

@@ -8,7 +8,7 @@ import (
 
 	"github.com/sabot-stream/sabot/objstore/mem"
 	"github.com/sabot-stream/sabot/run"
-	"github.com/sabot-stream/sabot/sql/sqljob"
+	"github.com/sabot-stream/sabot/sqljob"
 )
 
 func TestCommentsAndKeysOfAJob(t *testing.T) {

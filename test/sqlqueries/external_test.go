@@ -6,13 +6,13 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sabot-stream/sabot/sql"
+	"github.com/sabot-stream/sabot/internal/sql/session"
 )
 
-func csvOf(t *testing.T, s *sql.Session, script string) string {
+func csvOf(t *testing.T, s *session.Session, script string) string {
 	t.Helper()
 	var out strings.Builder
-	if err := s.Run(t.Context(), "test.sql", script, sql.CSV(&out)); err != nil {
+	if err := s.Run(t.Context(), "test.sql", script, session.CSV(&out)); err != nil {
 		t.Fatal(err)
 	}
 	return out.String()
@@ -21,7 +21,7 @@ func csvOf(t *testing.T, s *sql.Session, script string) string {
 func TestFilesAreReadAndWrittenOnce(t *testing.T) {
 	t.Chdir(t.TempDir())
 	t.Setenv("FOLDER", "out")
-	db := sql.Open(sql.Options{Variables: map[string]string{"FIRST": "a"}})
+	db := session.Open(session.Options{Variables: map[string]string{"FIRST": "a"}})
 	got := csvOf(t, db.Session(), `
 		copy (select i, i * 2 twice from generate_series(1, 3) i order by 1 desc) to '${FIRST}.csv';
 		create table a (i int, half as i / 2.0::float8, twice text) with (connector = 'file', url = '*.csv', watch = '1s');
@@ -41,7 +41,7 @@ func TestNamesFromJSONAreKept(t *testing.T) {
 	if err := os.WriteFile("a.jsonl", []byte(`{"eventType": 1, "repo": {"fullName": "x"}, "": 2}`), 0o644); err != nil {
 		t.Fatal(err)
 	}
-	s := sql.Open(sql.Options{}).Session()
+	s := session.Open(session.Options{}).Session()
 	if got := csvOf(t, s, "select eventtype, repo.fullname from 'a.jsonl'"); got != "eventType,fullName\n1,x\n" {
 		t.Errorf("got %q", got)
 	}
@@ -51,7 +51,7 @@ func TestNamesFromJSONAreKept(t *testing.T) {
 }
 
 func TestExplainWarnsOfStateWithoutLimit(t *testing.T) {
-	s := sql.Open(sql.Options{}).Session()
+	s := session.Open(session.Options{}).Session()
 	csvOf(t, s, `create table bid (watermark for dateTime as dateTime - interval '4 seconds')
 		with (connector = 'nexmark', table = 'bid')`)
 	for query, warns := range map[string]bool{

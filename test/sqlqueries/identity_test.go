@@ -10,9 +10,9 @@ import (
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/internal/base/clock"
 	"github.com/sabot-stream/sabot/internal/control/savepoint"
+	"github.com/sabot-stream/sabot/internal/sql/session"
 	"github.com/sabot-stream/sabot/run"
-	"github.com/sabot-stream/sabot/sql"
-	"github.com/sabot-stream/sabot/sql/sqljob"
+	"github.com/sabot-stream/sabot/sqljob"
 )
 
 // edit lets the job process one more file with some other views, each given as "name as query".
@@ -48,15 +48,15 @@ func (s *till) mustEdit(rows string, views ...string) {
 // hear returns the rows, the warnings and the error of a query. Without grants, it may read
 // everything.
 func (s *till) hear(query string, grants ...string) string {
-	db := sql.Open(sql.Options{Bucket: s.bucket})
+	db := session.Open(session.Options{Bucket: s.bucket})
 	defer db.Close()
-	session := db.Session()
+	sess := db.Session()
 	if grants != nil {
-		session.Restrict(grants)
+		sess.Restrict(grants)
 	}
 	var out, warnings strings.Builder
-	session.Warn = func(text string) { warnings.WriteString(" WARNING " + text) }
-	if err := session.Run(s.t.Context(), "test", query, sql.CSV(&out)); err != nil {
+	sess.Warn = func(text string) { warnings.WriteString(" WARNING " + text) }
+	if err := sess.Run(s.t.Context(), "test", query, session.CSV(&out)); err != nil {
 		return "ERROR " + err.Error()
 	}
 	return strings.Join(strings.Fields(out.String()), " ") + warnings.String()
@@ -66,12 +66,12 @@ func TestASubscriptionResumesOnlyInItsOwnView(t *testing.T) {
 	const sum, count = " as select sum(cents) n from sales", " as select count(*) n from sales"
 	shop := newTill(t)
 	shop.mustEdit("a,5", "v"+sum, "v_next"+count, "other"+sum+" where cents > 0")
-	db := sql.Open(sql.Options{Bucket: shop.bucket})
+	db := session.Open(session.Options{Bucket: shop.bucket})
 	last := subscribe(t, db, "subscribe shop.v").next("insert,5")
 	shop.mustEdit("a,0", "v_next"+count, "other"+sum+" where cents > 0")
 	shop.mustEdit("a,1", "v"+count, "other"+sum+" where cents > 0")
 
-	db = sql.Open(sql.Options{Bucket: shop.bucket})
+	db = session.Open(session.Options{Bucket: shop.bucket})
 	subscribe(t, db, "subscribe shop.v after "+last).fails("55000", "without AFTER")
 	resumed := subscribe(t, db, "subscribe shop.other after "+last)
 	<-resumed.commits // the header

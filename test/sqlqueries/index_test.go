@@ -10,12 +10,12 @@ import (
 	"testing"
 
 	"github.com/sabot-stream/sabot/internal/base/clock"
+	"github.com/sabot-stream/sabot/internal/sql/session"
 	"github.com/sabot-stream/sabot/internal/storage/metered"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/mem"
 	"github.com/sabot-stream/sabot/run"
-	"github.com/sabot-stream/sabot/sql"
-	"github.com/sabot-stream/sabot/sql/sqljob"
+	"github.com/sabot-stream/sabot/sqljob"
 )
 
 // finishNumbers runs the job j, whose table t has the column n with the numbers below rows.
@@ -37,7 +37,7 @@ func finishNumbers(t *testing.T, bucket objstore.Bucket, rows int, statements st
 
 func (s *preparing) ask(query string) string {
 	s.t.Helper()
-	statements, err := sql.Parse("test", query)
+	statements, err := session.Parse("test", query)
 	if err != nil {
 		s.t.Fatal(err)
 	}
@@ -243,7 +243,7 @@ func TestAnIndexScanReadsFewRows(t *testing.T) {
 			t.Errorf("%s has read %d rows, want %d", c.query, read, c.rows)
 		}
 		var plan strings.Builder
-		if err := s.Run(t.Context(), "test", "explain "+c.query, sql.CSV(&plan)); err != nil {
+		if err := s.Run(t.Context(), "test", "explain "+c.query, session.CSV(&plan)); err != nil {
 			t.Fatal(err)
 		}
 		lines := strings.ReplaceAll(plan.String(), `"`, "")

@@ -10,11 +10,11 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot/internal/sql/backend"
+	"github.com/sabot-stream/sabot/internal/sql/session"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/mem"
 	"github.com/sabot-stream/sabot/run"
-	"github.com/sabot-stream/sabot/sql"
-	"github.com/sabot-stream/sabot/sql/sqljob"
+	"github.com/sabot-stream/sabot/sqljob"
 )
 
 // finishViews runs a job over four rows from the start.
@@ -41,7 +41,7 @@ type preparing struct {
 
 func newPreparing(t *testing.T, bucket objstore.Bucket) *preparing {
 	now := time.Date(2024, 1, 2, 12, 0, 0, 0, time.UTC)
-	db := sql.Open(sql.Options{Bucket: bucket, Now: func() time.Time { return now }})
+	db := session.Open(session.Options{Bucket: bucket, Now: func() time.Time { return now }})
 	t.Cleanup(func() { db.Close() })
 	s := &preparing{t: t, Session: backend.New(db.ClientSession(), 0)}
 	s.Warn = func(message string) { s.warnings = append(s.warnings, message) }
@@ -49,10 +49,10 @@ func newPreparing(t *testing.T, bucket objstore.Bucket) *preparing {
 }
 
 // answer returns the lines of a result in sorted order unless it has an order, its warnings and its error.
-func (s *preparing) answer(st sql.Statement) string {
+func (s *preparing) answer(st session.Statement) string {
 	var out strings.Builder
 	s.warnings = nil
-	err := s.Exec(s.t.Context(), st, sql.CSV(&out))
+	err := s.Exec(s.t.Context(), st, session.CSV(&out))
 	lines := strings.Fields(out.String())
 	if len(lines) > 1 && !strings.Contains(st.Source, "order by") {
 		slices.Sort(lines[1:])
@@ -65,7 +65,7 @@ func (s *preparing) answer(st sql.Statement) string {
 
 func (s *preparing) do(text string) {
 	s.t.Helper()
-	statements, err := sql.Parse("test", text)
+	statements, err := session.Parse("test", text)
 	for i := 0; err == nil && i < len(statements); i++ {
 		err = s.Exec(s.t.Context(), statements[i], &backend.Result{})
 	}

@@ -9,10 +9,10 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/sabot-stream/sabot/internal/sql/session"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/run"
-	"github.com/sabot-stream/sabot/sql"
-	"github.com/sabot-stream/sabot/sql/sqljob"
+	"github.com/sabot-stream/sabot/sqljob"
 )
 
 // ratio makes a row of the view totals fail while the sales of its shop add up to zero.
@@ -31,11 +31,11 @@ func (s *till) follow(job, producer string) {
 // warns checks the warnings of a query.
 func (s *till) warns(query, want string) {
 	s.t.Helper()
-	db := sql.Open(sql.Options{Bucket: s.bucket})
+	db := session.Open(session.Options{Bucket: s.bucket})
 	defer db.Close()
-	session, got := db.Session(), ""
-	session.Warn = func(message string) { got += message }
-	if err := session.Run(s.t.Context(), "test", query, sql.CSV(&strings.Builder{})); err != nil || got != want {
+	sess, got := db.Session(), ""
+	sess.Warn = func(message string) { got += message }
+	if err := sess.Run(s.t.Context(), "test", query, session.CSV(&strings.Builder{})); err != nil || got != want {
 		s.t.Errorf("%s: got the warnings %q and %v, want %q", query, got, err, want)
 	}
 }
@@ -93,7 +93,7 @@ func TestOmissionsReachSubscribers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		shop := newTill(t)
 		shop.columns = ratio
-		db := sql.Open(sql.Options{Bucket: shop.bucket})
+		db := session.Open(session.Options{Bucket: shop.bucket})
 		shop.sell(run.Options{}, "a,1")
 		totals, plain := subscribe(t, db, "subscribe shop.totals"), subscribe(t, db, "subscribe shop.plain")
 		first := totals.next("insert,a,100")

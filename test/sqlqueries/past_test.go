@@ -12,9 +12,9 @@ import (
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/internal/base/clock"
 	"github.com/sabot-stream/sabot/internal/control/savepoint"
+	"github.com/sabot-stream/sabot/internal/sql/session"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/run"
-	"github.com/sabot-stream/sabot/sql"
 )
 
 func TestViewsAsTheyWere(t *testing.T) {
@@ -74,7 +74,7 @@ func TestThePastHasTheCurrentColumnNames(t *testing.T) {
 			t.Errorf("got %q, %v, want the first rows", got, err)
 		}
 		// A subscriber of that time has rows with the old columns.
-		db := sql.Open(sql.Options{Bucket: shop.bucket})
+		db := session.Open(session.Options{Bucket: shop.bucket})
 		subscribe(t, db, "subscribe shop.totals after 1").fails("55000", "outside the history")
 	})
 }
@@ -82,11 +82,11 @@ func TestThePastHasTheCurrentColumnNames(t *testing.T) {
 func TestTheTimeOfThePastMayBeAParameter(t *testing.T) {
 	shop := newTill(t)
 	shop.sell(run.Options{}, "a,1")
-	statements, err := sql.Parse("test", "select * from shop.totals for system_time as of $1")
+	statements, err := session.Parse("test", "select * from shop.totals for system_time as of $1")
 	if err != nil {
 		t.Fatal(err)
 	}
-	parameters, _, err := sql.Open(sql.Options{Bucket: shop.bucket}).Session().Prepare(t.Context(), statements[0], nil)
+	parameters, _, err := session.Open(session.Options{Bucket: shop.bucket}).Session().Prepare(t.Context(), statements[0], nil)
 	if err != nil || len(parameters) != 1 || !arrow.TypeEqual(parameters[0], types.TimestampTZ) {
 		t.Errorf("got the parameters %v and the error %v, want a timestamptz", parameters, err)
 	}

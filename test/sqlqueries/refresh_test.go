@@ -12,12 +12,12 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot/internal/sql/backend"
+	"github.com/sabot-stream/sabot/internal/sql/session"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/bucketurl"
 	"github.com/sabot-stream/sabot/objstore/mem"
 	"github.com/sabot-stream/sabot/run"
-	"github.com/sabot-stream/sabot/sql"
-	"github.com/sabot-stream/sabot/sql/sqljob"
+	"github.com/sabot-stream/sabot/sqljob"
 	"github.com/sabot-stream/sabot/view"
 )
 
@@ -25,14 +25,14 @@ import (
 type sleepyShop struct {
 	*testing.T
 	bucket objstore.Bucket
-	db     *sql.DB
+	db     *session.DB
 	folder string
 	sales  int
 	stop   func() // of the job shop
 }
 
 func newSleepyShop(t *testing.T, bucket objstore.Bucket) *sleepyShop {
-	s := &sleepyShop{T: t, bucket: bucket, db: sql.Open(sql.Options{Bucket: bucket}), folder: t.TempDir()}
+	s := &sleepyShop{T: t, bucket: bucket, db: session.Open(session.Options{Bucket: bucket}), folder: t.TempDir()}
 	t.Cleanup(func() { s.db.Close() })
 	s.sell()
 	s.stop = s.start("shop", fmt.Sprintf(`
@@ -81,20 +81,20 @@ func (s *sleepyShop) sell() string {
 
 // connect returns a function that runs a script, and checks that its result or error contains a text.
 func (s *sleepyShop) connect(grants ...string) func(script, want string) {
-	session := s.db.ClientSession()
+	sess := s.db.ClientSession()
 	if grants != nil {
-		session.Restrict(grants)
+		sess.Restrict(grants)
 	}
-	b := backend.New(session, 0)
+	b := backend.New(sess, 0)
 	return func(script, want string) {
 		s.Helper()
 		var out strings.Builder
-		statements, err := sql.Parse("test", script)
+		statements, err := session.Parse("test", script)
 		for i := 0; err == nil && i < len(statements); i++ {
-			err = b.Exec(s.Context(), statements[i], sql.CSV(&out))
+			err = b.Exec(s.Context(), statements[i], session.CSV(&out))
 		}
 		got := strings.Join(strings.Fields(out.String()), " ")
-		if e, ok := errors.AsType[*sql.Error](err); ok {
+		if e, ok := errors.AsType[*session.Error](err); ok {
 			got = fmt.Sprint("error ", e.State, " ", e.Message)
 		}
 		if isMatch := got == want || (strings.HasPrefix(want, "error") && strings.HasPrefix(got, want)); !isMatch {
@@ -131,7 +131,7 @@ func TestFreshReads(t *testing.T) {
 			}
 			s.sell()
 			ask("set max_staleness = '1h'; "+total, want)
-			answer, err := sql.QueryJob(t.Context(), view.Query{Bucket: bucket, Job: "shop", Rows: 1, Bytes: 100,
+			answer, err := session.QueryJob(t.Context(), view.Query{Bucket: bucket, Job: "shop", Rows: 1, Bytes: 100,
 				Text: "set max_staleness = 0; select n from total"})
 			if err != nil || answer.Rows[0][0] != fmt.Sprint(s.sales) {
 				t.Errorf("the page gets %+v, %v", answer, err)
@@ -196,7 +196,7 @@ func TestSubscriptionBeginsWithFreshRows(t *testing.T) {
 	s.connect()("refresh materialized view shop.total", "")
 	s.sell()
 	out := &firstCommit{}
-	out.Output = sql.CSV(&out.text)
+	out.Output = session.CSV(&out.text)
 	err := s.db.Session().Run(t.Context(), "test", "set max_staleness = 0; subscribe "+total, out)
 	if !errors.Is(err, errCommitted) || !strings.Contains(out.text.String(), ",2\n") {
 		t.Errorf("got %q, %v", &out.text, err)
@@ -205,7 +205,7 @@ func TestSubscriptionBeginsWithFreshRows(t *testing.T) {
 
 // firstCommit ends a subscription after its first rows.
 type firstCommit struct {
-	sql.Output
+	session.Output
 	text strings.Builder
 }
 
@@ -217,7 +217,7 @@ func (*firstCommit) Idle() error     { return nil }
 func TestRefreshOfOtherRelations(t *testing.T) {
 	bucket := mem.New()
 	finishViews(t, bucket, "done", `create materialized view v as select count(*) n from t`)
-	s := &sleepyShop{T: t, db: sql.Open(sql.Options{Bucket: bucket})}
+	s := &sleepyShop{T: t, db: session.Open(session.Options{Bucket: bucket})}
 	defer s.db.Close()
 	ask := s.connect()
 	ask("set max_staleness = 0; refresh materialized view done.v; table done.v", "n 4")

@@ -15,12 +15,12 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot/arrow/sqlstate"
+	"github.com/sabot-stream/sabot/internal/sql/session"
 	"github.com/sabot-stream/sabot/internal/testutil/fault"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/objstore/mem"
 	"github.com/sabot-stream/sabot/run"
-	"github.com/sabot-stream/sabot/sql"
-	"github.com/sabot-stream/sabot/sql/sqljob"
+	"github.com/sabot-stream/sabot/sqljob"
 )
 
 // till is the job "shop". Its views totals and sold have a history, and plain has none.
@@ -56,7 +56,7 @@ func (s *till) sell(o run.Options, rows ...string) {
 
 // subscriber collects the lines of each checkpoint.
 type subscriber struct {
-	sql.Output
+	session.Output
 	t        *testing.T
 	text     strings.Builder
 	commits  chan string
@@ -73,15 +73,15 @@ func (s *subscriber) Commit() error {
 
 func (*subscriber) Idle() error { return nil }
 
-func subscribe(t *testing.T, db *sql.DB, statement string) *subscriber {
+func subscribe(t *testing.T, db *session.DB, statement string) *subscriber {
 	s := &subscriber{t: t, commits: make(chan string, 100), ended: make(chan error, 1)}
-	s.Output = sql.CSV(&s.text)
+	s.Output = session.CSV(&s.text)
 	ctx, cancel := context.WithCancel(t.Context())
 	var running sync.WaitGroup
 	s.warnings = make(chan string, 100)
-	session := db.ClientSession()
-	session.Warn = func(message string) { s.warnings <- message }
-	running.Go(func() { s.ended <- session.Run(ctx, "test", statement, s) })
+	sess := db.ClientSession()
+	sess.Warn = func(message string) { s.warnings <- message }
+	running.Go(func() { s.ended <- sess.Run(ctx, "test", statement, s) })
 	t.Cleanup(func() { cancel(); running.Wait() })
 	return s
 }
@@ -117,7 +117,7 @@ func (s *subscriber) next(want ...string) (checkpoint string) {
 func (s *subscriber) fails(state sqlstate.Code, reason string) {
 	s.t.Helper()
 	err := <-s.ended
-	if e, ok := errors.AsType[*sql.Error](err); !ok || e.State != state || !strings.Contains(e.Message, reason) {
+	if e, ok := errors.AsType[*session.Error](err); !ok || e.State != state || !strings.Contains(e.Message, reason) {
 		s.t.Errorf("got %v, want SQLSTATE %s with %q", err, state, reason)
 	}
 }
@@ -126,7 +126,7 @@ func TestSubscribeFollowsCheckpoints(t *testing.T) {
 	tier.Integration(t)
 	synctest.Test(t, func(t *testing.T) {
 		shop := newTill(t)
-		db := sql.Open(sql.Options{Bucket: shop.bucket, Timeout: time.Second, Memory: 16 << 20})
+		db := session.Open(session.Options{Bucket: shop.bucket, Timeout: time.Second, Memory: 16 << 20})
 		shop.sell(run.Options{}, "a,1", "b,2")
 		const joined = "select count(*), (select max(cents) from shop.totals) from shop.sold"
 		totals, plain := subscribe(t, db, "subscribe shop.totals"), subscribe(t, db, "subscribe shop.plain")
@@ -177,7 +177,7 @@ func TestSubscriptionsShareOnePoll(t *testing.T) {
 		shop := newTill(t)
 		shop.sell(run.Options{}, "a,1")
 		bucket := fault.Wrap(shop.bucket, nil)
-		db := sql.Open(sql.Options{Bucket: bucket})
+		db := session.Open(session.Options{Bucket: bucket})
 		for range 5 {
 			subscribe(t, db, "subscribe shop.totals").next("insert,a,1")
 			time.Sleep(111 * time.Millisecond)
@@ -193,7 +193,7 @@ func TestSubscriptionsShareOnePoll(t *testing.T) {
 func TestSubscribeNeedsCheckpoints(t *testing.T) {
 	bucket := mem.New()
 	finishShop(t, bucket, 4)
-	db := sql.Open(sql.Options{Bucket: bucket})
+	db := session.Open(session.Options{Bucket: bucket})
 	for statement, reason := range map[string]string{
 		"subscribe select 1":                                                  "only constants",
 		"subscribe select now() from shop.thirds":                             "the clock",

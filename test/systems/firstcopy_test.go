@@ -10,12 +10,12 @@ import (
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/internal/base/clock"
+	"github.com/sabot-stream/sabot/internal/sql/session"
 	"github.com/sabot-stream/sabot/internal/testutil/servertest"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/mem"
 	"github.com/sabot-stream/sabot/run"
-	"github.com/sabot-stream/sabot/sql"
 )
 
 func TestViewsAreBuiltDuringTheCopyOfATable(t *testing.T) {
@@ -88,7 +88,7 @@ func TestAViewWithoutInputIsBuiltAtOnce(t *testing.T) {
 }
 
 // idleOutput lets a subscription wait, and ends it at its first commit.
-type idleOutput struct{ sql.Output }
+type idleOutput struct{ session.Output }
 
 func (idleOutput) Idle() error   { return nil }
 func (idleOutput) Commit() error { return io.EOF }
@@ -96,15 +96,15 @@ func (idleOutput) Commit() error { return io.EOF }
 // firstWarning runs a statement until it gets a warning. It returns "" if the statement ends
 // without one.
 func firstWarning(t *testing.T, bucket objstore.Bucket, text string) (warning string) {
-	db := sql.Open(sql.Options{Bucket: bucket})
+	db := session.Open(session.Options{Bucket: bucket})
 	defer db.Close()
 	ctx, cancel := context.WithTimeout(t.Context(), tier.Timeout)
 	defer cancel()
-	session := db.Session()
-	session.Warn = func(message string) {
+	sess := db.Session()
+	sess.Warn = func(message string) {
 		warning = cmp.Or(warning, message)
 		cancel()
 	}
-	_ = session.Run(ctx, "test", text, idleOutput{sql.CSV(io.Discard)}) // the warning has canceled it
+	_ = sess.Run(ctx, "test", text, idleOutput{session.CSV(io.Discard)}) // the warning has canceled it
 	return warning
 }

@@ -19,13 +19,13 @@ import (
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/connectors/all"
+	"github.com/sabot-stream/sabot/internal/sql/session"
 	"github.com/sabot-stream/sabot/internal/testutil/fault"
 	"github.com/sabot-stream/sabot/internal/testutil/mysqltest"
 	"github.com/sabot-stream/sabot/internal/testutil/runtest"
 	"github.com/sabot-stream/sabot/internal/testutil/servertest"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
-	"github.com/sabot-stream/sabot/sql"
-	"github.com/sabot-stream/sabot/sql/sqljob"
+	"github.com/sabot-stream/sabot/sqljob"
 )
 
 // freshInput is an empty table with the columns client and n, which no job polls by itself.
@@ -127,7 +127,7 @@ func freshFiles(t testing.TB) freshInput {
 type freshTrial struct {
 	*editTrial
 	input freshInput
-	db    *sql.DB
+	db    *session.DB
 	net   *fault.Network
 	reads atomic.Int64
 }
@@ -143,7 +143,7 @@ func newFreshTrial(t testing.TB, input freshInput, mode string) *freshTrial {
 	t.Cleanup(cancel)
 	c.Ctx, c.Bucket, c.counts = ctx, c.net.Bucket(c.Bucket), map[string]int{}
 	c.Opt.Checkpoint, c.Opt.Lease, c.Opt.Rate = time.Hour, time.Second, 0
-	c.db = sql.Open(sql.Options{Bucket: c.Bucket})
+	c.db = session.Open(session.Options{Bucket: c.Bucket})
 	t.Cleanup(func() { c.db.Close() })
 	c.start()
 	c.supervise()
@@ -158,14 +158,14 @@ func newFreshTrial(t testing.TB, input freshInput, mode string) *freshTrial {
 }
 
 // count returns a client's rows in the view. It asks again while the job has no leader.
-func (c *freshTrial) count(session *sql.Session, client int) (n int, err error) {
+func (c *freshTrial) count(sess *session.Session, client int) (n int, err error) {
 	ctx, cancel := context.WithTimeout(c.Ctx, tier.Timeout)
 	defer cancel()
 	query := fmt.Sprint("set max_staleness = 0; select coalesce(sum(n), 0) n from meters.counts where client = ", client)
 	for {
 		var out strings.Builder
-		err := session.Run(ctx, "client", query, sql.CSV(&out))
-		if e, ok := errors.AsType[*sql.Error](err); ok && e.State == "55000" && ctx.Err() == nil {
+		err := sess.Run(ctx, "client", query, session.CSV(&out))
+		if e, ok := errors.AsType[*session.Error](err); ok && e.State == "55000" && ctx.Err() == nil {
 			time.Sleep(10 * time.Millisecond)
 			continue
 		} else if err != nil {
@@ -181,7 +181,7 @@ func (c *freshTrial) play(clients, writes int) []time.Duration {
 	var running sync.WaitGroup
 	latencies := make([][]time.Duration, clients)
 	for client := range clients {
-		write, session := c.input.connect(client), c.db.ClientSession()
+		write, sess := c.input.connect(client), c.db.ClientSession()
 		running.Go(func() {
 			for n := 1; n <= writes && !c.T.Failed(); n++ {
 				if err := write(n); err != nil {
@@ -189,7 +189,7 @@ func (c *freshTrial) play(clients, writes int) []time.Duration {
 					return
 				}
 				committed := time.Now()
-				if got, err := c.count(session, client); err != nil || got != n {
+				if got, err := c.count(sess, client); err != nil || got != n {
 					c.T.Errorf("client %d has written %d rows, but reads %d: %v\n%s", client, n, got, err, c.Stuck())
 				}
 				latencies[client] = append(latencies[client], time.Since(committed))
@@ -262,9 +262,9 @@ func TestRefreshWithoutChangesWritesNothing(t *testing.T) {
 			t.Parallel()
 			c := newFreshTrial(t, open(t), "process")
 			c.play(1, 1)
-			session := c.db.ClientSession()
+			sess := c.db.ClientSession()
 			refresh := func() {
-				if n, err := c.count(session, 0); n != 1 || err != nil {
+				if n, err := c.count(sess, 0); n != 1 || err != nil {
 					t.Fatalf("the view has %d rows: %v", n, err)
 				}
 			}

@@ -7,13 +7,13 @@ import (
 	"testing"
 
 	"github.com/sabot-stream/sabot/connectors/all"
+	"github.com/sabot-stream/sabot/internal/sql/session"
 	"github.com/sabot-stream/sabot/internal/testutil/mysqltest"
 	"github.com/sabot-stream/sabot/internal/testutil/servertest"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/objstore/mem"
 	"github.com/sabot-stream/sabot/run"
-	"github.com/sabot-stream/sabot/sql"
-	"github.com/sabot-stream/sabot/sql/sqljob"
+	"github.com/sabot-stream/sabot/sqljob"
 )
 
 // checkGapInLog runs a view of the events in the table t, and again after lose has made a gap in
@@ -27,11 +27,11 @@ func checkGapInLog(t *testing.T, options string, lose func()) {
 		if _, err := run.Run(t.Context(), sqljob.Parse("j.sql", script, nil, all.Connectors()...), o); err != nil {
 			t.Fatal(err)
 		}
-		db := sql.Open(sql.Options{Bucket: bucket})
+		db := session.Open(session.Options{Bucket: bucket})
 		defer db.Close()
-		session := db.Session()
-		session.Warn = func(message string) { warnings += message }
-		if err := session.Run(t.Context(), "query", "table j.v", sql.CSV(io.Discard)); err != nil {
+		sess := db.Session()
+		sess.Warn = func(message string) { warnings += message }
+		if err := sess.Run(t.Context(), "query", "table j.v", session.CSV(io.Discard)); err != nil {
 			t.Fatal(err)
 		}
 		return warnings

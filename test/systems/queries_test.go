@@ -11,22 +11,22 @@ import (
 
 	"github.com/sabot-stream/sabot/connectors/all"
 	"github.com/sabot-stream/sabot/formats"
+	"github.com/sabot-stream/sabot/internal/sql/session"
 	"github.com/sabot-stream/sabot/internal/testutil/servertest"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/mem"
 	"github.com/sabot-stream/sabot/run"
-	"github.com/sabot-stream/sabot/sql"
-	"github.com/sabot-stream/sabot/sql/sqljob"
+	"github.com/sabot-stream/sabot/sqljob"
 )
 
 // askOnce runs statements in a new session, and returns their results as CSV on one line. The bucket
 // may be nil.
 func askOnce(t *testing.T, bucket objstore.Bucket, text string) (string, error) {
-	db := sql.Open(sql.Options{Bucket: bucket, Connectors: all.Connectors()})
+	db := session.Open(session.Options{Bucket: bucket, Connectors: all.Connectors()})
 	defer db.Close()
 	var out strings.Builder
-	err := db.Session().Run(t.Context(), "test", text, sql.CSV(&out))
+	err := db.Session().Run(t.Context(), "test", text, session.CSV(&out))
 	return strings.Join(strings.Fields(out.String()), " "), err
 }
 

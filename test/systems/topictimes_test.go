@@ -12,12 +12,12 @@ import (
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/sql/session"
 	"github.com/sabot-stream/sabot/internal/testutil/runtest"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/objstore/file"
 	"github.com/sabot-stream/sabot/run"
-	"github.com/sabot-stream/sabot/sql"
-	"github.com/sabot-stream/sabot/sql/sqljob"
+	"github.com/sabot-stream/sabot/sqljob"
 )
 
 // topicJob is a job in which TOPIC stands for the options of a topic with two partitions.
@@ -48,10 +48,10 @@ func (j topicJob) want(query, want string) {
 	j.Helper()
 	bucket, err := file.Open(j.Bucket(), file.Options{})
 	j.Check(err)
-	db := sql.Open(sql.Options{Bucket: bucket})
+	db := session.Open(session.Options{Bucket: bucket})
 	defer db.Close()
 	var out strings.Builder
-	j.Check(db.Session().Run(j.Context(), "query", query, sql.CSV(&out)))
+	j.Check(db.Session().Run(j.Context(), "query", query, session.CSV(&out)))
 	if got := strings.Join(strings.Fields(out.String())[1:], " "); got != want {
 		j.Fatalf("%s: got %q, want %q", query, got, want)
 	}

@@ -17,7 +17,7 @@ import (
 	"github.com/sabot-stream/sabot/examples/nexmark/queries"
 	nexmarksql "github.com/sabot-stream/sabot/examples/nexmark/sql"
 	"github.com/sabot-stream/sabot/run"
-	"github.com/sabot-stream/sabot/sql/sqljob"
+	"github.com/sabot-stream/sabot/sqljob"
 )
 
 func workloads(t *testing.T) []workload {

@@ -9,6 +9,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors/all"
 	"github.com/sabot-stream/sabot/examples"
 	_ "github.com/sabot-stream/sabot/internal/base/nosubstrait" // for a fast start
+	"github.com/sabot-stream/sabot/internal/sql/session"
 	"github.com/sabot-stream/sabot/jobfile"
 	"github.com/sabot-stream/sabot/lambda"
 	"github.com/sabot-stream/sabot/objstore"
@@ -16,7 +17,6 @@ import (
 	"github.com/sabot-stream/sabot/objstore/gcs"
 	"github.com/sabot-stream/sabot/run"
 	"github.com/sabot-stream/sabot/run/tracing"
-	"github.com/sabot-stream/sabot/sql"
 )
 
 // Flags select the job.
@@ -32,7 +32,7 @@ func Options(about string) []run.Option[Flags] {
 		run.About[Flags](about),
 		run.Buckets[Flags](Buckets()...),
 		run.Reconnect[Flags](all.Reconnectors()...),
-		run.Queries[Flags](sql.QueryJob),
+		run.Queries[Flags](session.QueryJob),
 		run.Tracing[Flags](tracing.New),
 	}
 }

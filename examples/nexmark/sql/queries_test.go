@@ -20,7 +20,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/objstore/mem"
 	"github.com/sabot-stream/sabot/run"
-	"github.com/sabot-stream/sabot/sql/sqljob"
+	"github.com/sabot-stream/sabot/sqljob"
 )
 
 var official = flag.String("official", "", "folder with Flink's q0.sql to q23.sql from the repository nexmark/nexmark")

@@ -12,7 +12,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors/all"
 	"github.com/sabot-stream/sabot/connectors/postgres"
 	"github.com/sabot-stream/sabot/internal/cli/survey"
-	"github.com/sabot-stream/sabot/sql/jobtest"
+	"github.com/sabot-stream/sabot/sqljob/jobtest"
 )
 
 // listed returns a table from a string such as "app.t id:int64 name:string". The first columns are

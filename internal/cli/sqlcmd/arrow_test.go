@@ -10,7 +10,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/ipc"
 
 	"github.com/sabot-stream/sabot/arrow/types"
-	"github.com/sabot-stream/sabot/sql"
+	"github.com/sabot-stream/sabot/internal/sql/session"
 )
 
 // streams runs a script with --arrow, and returns the rows of each stream as text.
@@ -58,9 +58,9 @@ func TestArrowOfASlice(t *testing.T) {
 		var rows []string
 		for i, sample := range d.Samples {
 			v, _ := types.Parse(d.Type, sample)
-			text := strings.ReplaceAll(string(sql.AppendText(nil, d.Type, v)), "'", "''")
+			text := strings.ReplaceAll(string(session.AppendText(nil, d.Type, v)), "'", "''")
 			if fitsArrow(d.Type, text) && !strings.Contains(text, "\x00") {
-				rows = append(rows, fmt.Sprintf("(%d, '%s'::%s), (%[1]d.5, null)", i, text, sql.TypeName(d.Type)))
+				rows = append(rows, fmt.Sprintf("(%d, '%s'::%s), (%[1]d.5, null)", i, text, session.TypeName(d.Type)))
 			}
 		}
 		query := "select x, row(i, x), case when i <> 1 then array[row(x)] end from (values " +

@@ -8,9 +8,9 @@ import (
 	"net"
 
 	"github.com/sabot-stream/sabot/internal/base/secret"
+	"github.com/sabot-stream/sabot/internal/sql/server"
+	"github.com/sabot-stream/sabot/internal/sql/session"
 	"github.com/sabot-stream/sabot/objstore/bucketurl"
-	"github.com/sabot-stream/sabot/sql"
-	"github.com/sabot-stream/sabot/sql/server"
 )
 
 // besideConnections limits the clients of a server that shares its process with a job.
@@ -42,7 +42,7 @@ func ServeBeside(ctx context.Context, listen, bucket string, p Process) (stop fu
 	if opt.Bucket, err = bucketurl.Open(ctx, bucket, p.Buckets...); err != nil {
 		return nil, errors.Join(err, l.Close())
 	}
-	db := sql.Open(opt)
+	db := session.Open(opt)
 	fmt.Fprintf(p.Err, "Serving SQL on %s\n", l.Addr())
 
 	ctx, cancel := context.WithCancel(ctx)

@@ -28,9 +28,9 @@ import (
 	"github.com/sabot-stream/sabot/internal/cli/sqlshell"
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/sql/backend"
+	"github.com/sabot-stream/sabot/internal/sql/session"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/bucketurl"
-	"github.com/sabot-stream/sabot/sql"
 )
 
 // Flags is the command line of sabot sql.
@@ -78,7 +78,7 @@ func Run(ctx context.Context, f Flags, p Process) int {
 		return 0
 	}
 	code, state, prefix := 1, sqlstate.SystemError, "error: "
-	if e, ok := errors.AsType[*sql.Error](err); ok {
+	if e, ok := errors.AsType[*session.Error](err); ok {
 		err, state, prefix = e, e.State, "" // it begins with its position
 		if e.WrongStatement() {
 			code = 2
@@ -134,15 +134,15 @@ func (f Flags) run(ctx context.Context, p Process) (err error) {
 		return err
 	}
 	defer m.stop()
-	db := sql.Open(opt)
+	db := session.Open(opt)
 	defer func() { err = errors.Join(err, db.Close()) }()
 	r := &sqlshell.Runner{Session: backend.New(db.Session(), opt.Memory), Out: p.Out, Err: p.Err, Binding: binding}
 	defer r.Session.Close()
 	switch {
 	case f.CSV:
-		r.Format = sql.CSV
+		r.Format = session.CSV
 	case f.JSON:
-		r.Format = sql.JSON
+		r.Format = session.JSON
 	case f.Arrow:
 		r.Format = sqlshell.Arrow
 	}
@@ -162,8 +162,8 @@ func (f Flags) run(ctx context.Context, p Process) (err error) {
 }
 
 // options resolves the limits. A server has lower limits, because its clients share the machine.
-func (f Flags) options() (sql.Options, error) {
-	opt := sql.Options{Variables: f.Param, Memory: memlimit.Available() / 3, DisabledRules: f.DisableRule}
+func (f Flags) options() (session.Options, error) {
+	opt := session.Options{Variables: f.Param, Memory: memlimit.Available() / 3, DisabledRules: f.DisableRule}
 	for _, name := range f.DisableRule {
 		if known := plan.QueryRules(); !slices.Contains(known, name) {
 			return opt, usage("cannot disable the unknown rule %q: the rules are %s", name, strings.Join(known, ", "))

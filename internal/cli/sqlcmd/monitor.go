@@ -10,9 +10,9 @@ import (
 	"github.com/sabot-stream/sabot/internal/base/clock"
 	"github.com/sabot-stream/sabot/internal/base/secret"
 	"github.com/sabot-stream/sabot/internal/control/telemetry"
+	"github.com/sabot-stream/sabot/internal/sql/server"
+	"github.com/sabot-stream/sabot/internal/sql/session"
 	"github.com/sabot-stream/sabot/internal/storage/metered"
-	"github.com/sabot-stream/sabot/sql"
-	"github.com/sabot-stream/sabot/sql/server"
 )
 
 // monitor serves the health checks and metrics of a server.
@@ -24,7 +24,7 @@ type monitor struct {
 
 // startMonitor listens at --http, and wraps opt.Bucket to count its requests. It precedes the startup
 // script, which may take longer than a liveness probe would wait. The caller must call stop.
-func (f Flags) startMonitor(ctx context.Context, opt *sql.Options, log io.Writer) (*monitor, error) {
+func (f Flags) startMonitor(ctx context.Context, opt *session.Options, log io.Writer) (*monitor, error) {
 	m := &monitor{stop: func() {}}
 	// A shell in the container of a server or a job inherits SABOT_HTTP, whose port is taken.
 	if f.HTTP == "" || f.Listen == "" {

@@ -11,12 +11,12 @@ import (
 	"github.com/sabot-stream/sabot/internal/base/envfile"
 	"github.com/sabot-stream/sabot/internal/base/memlimit"
 	"github.com/sabot-stream/sabot/internal/cli/sqlshell"
-	"github.com/sabot-stream/sabot/sql"
-	"github.com/sabot-stream/sabot/sql/server"
+	"github.com/sabot-stream/sabot/internal/sql/server"
+	"github.com/sabot-stream/sabot/internal/sql/session"
 )
 
 // serve runs the script of the flags, if there is one, and then serves clients until ctx ends.
-func (f Flags) serve(ctx context.Context, db *sql.DB, r *sqlshell.Runner, limits sql.Options, heap int64,
+func (f Flags) serve(ctx context.Context, db *session.DB, r *sqlshell.Runner, limits session.Options, heap int64,
 	m *monitor) error {
 	address, err := net.ResolveTCPAddr("tcp", f.Listen)
 	if err != nil {
@@ -45,7 +45,7 @@ func (f Flags) serve(ctx context.Context, db *sql.DB, r *sqlshell.Runner, limits
 const minServerMemory = 512 << 20
 
 // limitServer limits the memory of the process, and returns the limit of its live heap.
-func (f Flags) limitServer(opt *sql.Options) (heap int64) {
+func (f Flags) limitServer(opt *session.Options) (heap int64) {
 	total := memlimit.Available() * 3 / 4
 	if f.Memory != "" && opt.Memory > 0 {
 		total = min(cmp.Or(total, math.MaxInt64/100), max(opt.Memory, minServerMemory))

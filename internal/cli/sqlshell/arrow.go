@@ -12,7 +12,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors/file"
 	"github.com/sabot-stream/sabot/formats"
 	"github.com/sabot-stream/sabot/internal/parser"
-	"github.com/sabot-stream/sabot/sql"
+	"github.com/sabot-stream/sabot/internal/sql/session"
 )
 
 // typeKey is the key of a field's metadata under which its SQL type is named. It lets a reader tell
@@ -21,7 +21,7 @@ const typeKey = "sql_type"
 
 // Arrow returns an output that writes each result as an Arrow IPC stream, with the types of an Arrow file.
 // Each commit of a subscription is a stream too, so a reader knows where it ends.
-func Arrow(w io.Writer) sql.Output { return &arrowOutput{w: bufio.NewWriterSize(w, 64<<10)} }
+func Arrow(w io.Writer) session.Output { return &arrowOutput{w: bufio.NewWriterSize(w, 64<<10)} }
 
 type arrowOutput struct {
 	w      *bufio.Writer
@@ -29,11 +29,11 @@ type arrowOutput struct {
 	stream formats.FileWriter // nil between two streams
 }
 
-func (o *arrowOutput) Begin(columns []sql.Column) error {
+func (o *arrowOutput) Begin(columns []session.Column) error {
 	fields := make([]arrow.Field, len(columns))
 	for i, c := range columns {
 		fields[i] = arrow.Field{Name: c.Name, Type: c.Type, Nullable: true,
-			Metadata: arrow.NewMetadata([]string{typeKey}, []string{sql.TypeName(c.Type)})}
+			Metadata: arrow.NewMetadata([]string{typeKey}, []string{session.TypeName(c.Type)})}
 	}
 	o.schema = arrow.NewSchema(fields, nil)
 	o.stream = file.NewArrowStream(o.w, o.schema)

@@ -8,7 +8,7 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/internal/parser"
-	"github.com/sabot-stream/sabot/sql"
+	"github.com/sabot-stream/sabot/internal/sql/session"
 )
 
 // Binding holds the values of $1, $2 and so on. The zero value has none.
@@ -18,7 +18,7 @@ type Binding struct {
 }
 
 // bind prepares a statement as the server does for a client, and returns it with the values.
-func (r *Runner) bind(ctx context.Context, st sql.Statement, b Binding) (sql.Statement, error) {
+func (r *Runner) bind(ctx context.Context, st session.Statement, b Binding) (session.Statement, error) {
 	used := 0
 	_ = parser.Walk(st.Tree, func(node parser.Statement, _ int) error { // the visitor never fails
 		if p, ok := node.(*parser.Parameter); ok {
@@ -28,7 +28,7 @@ func (r *Runner) bind(ctx context.Context, st sql.Statement, b Binding) (sql.Sta
 	})
 	if used != len(b.Values) {
 		const mismatch = "the number of parameters in the last statement is %d, but that of the values is %d"
-		return st, &sql.Error{File: st.File, Source: st.Source, Offset: st.Tree.Pos().Start,
+		return st, &session.Error{File: st.File, Source: st.Source, Offset: st.Tree.Pos().Start,
 			State: sqlstate.UndefinedParameter, Message: fmt.Sprintf(mismatch, used, len(b.Values))}
 	}
 	prepared, err := r.Session.Prepare(ctx, "", st, b.Types)

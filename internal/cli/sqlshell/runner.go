@@ -21,23 +21,23 @@ import (
 	"github.com/sabot-stream/sabot/internal/cli/sqltable"
 	"github.com/sabot-stream/sabot/internal/parser"
 	"github.com/sabot-stream/sabot/internal/sql/backend"
-	"github.com/sabot-stream/sabot/sql"
+	"github.com/sabot-stream/sabot/internal/sql/session"
 )
 
 // Runner runs the statements of one session, and prints their results.
 type Runner struct {
 	Session  *backend.Session
 	Out, Err io.Writer
-	Format   func(io.Writer) sql.Output // nil: aligned tables
-	Events   *events.Log                // if set, it gets the warnings instead of Err, and the progress of a script
-	Binding  Binding                    // for the last statement of a script
+	Format   func(io.Writer) session.Output // nil: aligned tables
+	Events   *events.Log                    // if set, it gets the warnings instead of Err, and the progress of a script
+	Binding  Binding                        // for the last statement of a script
 
 	layout sqltable.Layout // of tables
 }
 
-func (r *Runner) output(st sql.Statement, w io.Writer) sql.Output {
+func (r *Runner) output(st session.Statement, w io.Writer) session.Output {
 	if c, ok := st.Tree.(*parser.CopyOut); ok {
-		return sql.Lines(w, c.Format)
+		return session.Lines(w, c.Format)
 	}
 	if r.Format != nil {
 		return r.Format(w)
@@ -51,7 +51,7 @@ func (r *Runner) output(st sql.Statement, w io.Writer) sql.Output {
 
 // Script runs statements up to the first error.
 func (r *Runner) Script(ctx context.Context, file, source string) error {
-	statements, syntaxErr := sql.Parse(file, source)
+	statements, syntaxErr := session.Parse(file, source)
 	for i, st := range statements {
 		var b Binding
 		if i == len(statements)-1 && syntaxErr == nil {
@@ -64,7 +64,7 @@ func (r *Runner) Script(ctx context.Context, file, source string) error {
 	return syntaxErr
 }
 
-func (r *Runner) execInScript(ctx context.Context, st sql.Statement, b Binding) (err error) {
+func (r *Runner) execInScript(ctx context.Context, st session.Statement, b Binding) (err error) {
 	if _, isEndless := st.Tree.(*parser.Subscribe); r.Events != nil && !isEndless {
 		defer r.watch(func(status string, rowsRead int64) { r.Events.Progress(status, rowsRead, 0) })()
 	}
@@ -77,7 +77,7 @@ func (r *Runner) execInScript(ctx context.Context, st sql.Statement, b Binding) 
 }
 
 // exec runs a statement. It prints the result to w, except for SUBSCRIBE.
-func (r *Runner) exec(ctx context.Context, st sql.Statement, w, warnings io.Writer) error {
+func (r *Runner) exec(ctx context.Context, st session.Statement, w, warnings io.Writer) error {
 	defer r.Session.Sync()
 	r.Session.Warn = func(message string) {
 		if r.Events != nil {
@@ -99,12 +99,12 @@ func (r *Runner) exec(ctx context.Context, st sql.Statement, w, warnings io.Writ
 // subscribe follows the checkpoints of a job. It repeats the query instead for a terminal, which
 // shows whole results, and if the session cannot follow its inputs. Repeating works for any query
 // and any input, but each update costs a whole run.
-func (r *Runner) subscribe(ctx context.Context, st sql.Statement, s *parser.Subscribe) error {
+func (r *Runner) subscribe(ctx context.Context, st session.Statement, s *parser.Subscribe) error {
 	needsCheckpoints := s.After != nil || s.Copy != nil
 	if needsCheckpoints || r.Format != nil || !screen.New(r.Out).IsTerminal() {
 		out := &liveOutput{Output: r.output(st, r.Out), isTable: r.Format == nil}
 		err := r.Session.Exec(ctx, st, out)
-		e, failed := errors.AsType[*sql.Error](err)
+		e, failed := errors.AsType[*session.Error](err)
 		if !failed || e.State != sqlstate.Unsupported || needsCheckpoints || out.columns != nil {
 			return err
 		}
@@ -113,14 +113,14 @@ func (r *Runner) subscribe(ctx context.Context, st sql.Statement, s *parser.Subs
 	return r.repeat(ctx, st)
 }
 
-// liveOutput implements sql.LiveOutput.
+// liveOutput implements session.LiveOutput.
 type liveOutput struct {
-	sql.Output
+	session.Output
 	isTable bool // each checkpoint gets its own, because a table is only printed at its end
-	columns []sql.Column
+	columns []session.Column
 }
 
-func (o *liveOutput) Begin(columns []sql.Column) error {
+func (o *liveOutput) Begin(columns []session.Column) error {
 	o.columns = columns
 	return o.Output.Begin(columns)
 }
@@ -139,7 +139,7 @@ const pollInterval = 250 * time.Millisecond
 
 // repeat runs a query whenever its inputs have changed, and shows the result if it differs. A
 // terminal gets the whole result in place, and any other output gets the changes.
-func (r *Runner) repeat(ctx context.Context, st sql.Statement) error {
+func (r *Runner) repeat(ctx context.Context, st session.Statement) error {
 	display, out, now := screen.New(r.Out), r.output(st, r.Out), clock.Real().Now
 	warn := r.Session.Warn
 	var earlier, current []string // the warnings of the previous run, and of this one
@@ -151,7 +151,7 @@ func (r *Runner) repeat(ctx context.Context, st sql.Statement) error {
 	}
 	for last := (&backend.Result{}); ; {
 		began, result := now(), &backend.Result{}
-		st.Inputs = &sql.Inputs{}
+		st.Inputs = &session.Inputs{}
 		if err := r.Session.Exec(ctx, st, result); err != nil {
 			return err
 		}
@@ -187,7 +187,7 @@ func (r *Runner) repeat(ctx context.Context, st sql.Statement) error {
 
 // awaitChange polls the inputs of a query. It first pauses for as long as the query has run, so
 // that a slow query takes at most half of the time.
-func awaitChange(ctx context.Context, inputs *sql.Inputs, ran time.Duration) error {
+func awaitChange(ctx context.Context, inputs *session.Inputs, ran time.Duration) error {
 	for pause := max(pollInterval, ran); ; pause = pollInterval {
 		if err := clock.Real().Sleep(ctx, pause); err != nil || inputs.Changed(ctx) {
 			return err
@@ -195,4 +195,4 @@ func awaitChange(ctx context.Context, inputs *sql.Inputs, ran time.Duration) err
 	}
 }
 
-func sameColumn(a, b sql.Column) bool { return a.Name == b.Name && arrow.TypeEqual(a.Type, b.Type) }
+func sameColumn(a, b session.Column) bool { return a.Name == b.Name && arrow.TypeEqual(a.Type, b.Type) }

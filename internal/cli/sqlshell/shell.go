@@ -19,7 +19,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/cli/screen"
 	"github.com/sabot-stream/sabot/internal/cli/sqltable"
 	"github.com/sabot-stream/sabot/internal/parser"
-	"github.com/sabot-stream/sabot/sql"
+	"github.com/sabot-stream/sabot/internal/sql/session"
 )
 
 const help = `End a statement with a semicolon. Tab completes a word, and Ctrl-R searches the history.
@@ -111,7 +111,7 @@ func isComplete(input string) bool {
 func (r *Runner) interact(ctx context.Context, source string, timing bool) {
 	ctx, stop := signal.NotifyContext(ctx, os.Interrupt)
 	defer stop()
-	statements, err := sql.Parse("<input>", source)
+	statements, err := session.Parse("<input>", source)
 	for i := 0; err == nil && ctx.Err() == nil && i < len(statements); i++ {
 		if _, live := statements[i].Tree.(*parser.Subscribe); live {
 			err = r.exec(ctx, statements[i], r.Out, r.Err)
@@ -120,7 +120,7 @@ func (r *Runner) interact(ctx context.Context, source string, timing bool) {
 			err = r.execPaged(ctx, statements[i], timing)
 		}
 	}
-	if e, ok := errors.AsType[*sql.Error](err); ok && ctx.Err() != nil {
+	if e, ok := errors.AsType[*session.Error](err); ok && ctx.Err() != nil {
 		fmt.Fprintln(r.Err, "\rCanceled.")
 	} else if ok {
 		fmt.Fprintf(r.Err, "error: %s\n%s\n", e.Message, (&parser.Error{Source: e.Source, Offset: e.Offset}).Excerpt())
@@ -133,7 +133,7 @@ func (r *Runner) interact(ctx context.Context, source string, timing bool) {
 }
 
 // execPaged runs a statement, and returns once the user has left the pager, if the result needs one.
-func (r *Runner) execPaged(ctx context.Context, st sql.Statement, timing bool) error {
+func (r *Runner) execPaged(ctx context.Context, st session.Statement, timing bool) error {
 	began := clock.Real().Now()
 	pages := newPager(r.Out, r.Err)
 	p := &progress{out: pages, stop: func() {}}

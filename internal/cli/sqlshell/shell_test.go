@@ -16,12 +16,12 @@ import (
 	"github.com/creack/pty"
 
 	"github.com/sabot-stream/sabot/internal/sql/backend"
+	"github.com/sabot-stream/sabot/internal/sql/session"
 	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/objstore/mem"
 	"github.com/sabot-stream/sabot/run"
-	"github.com/sabot-stream/sabot/sql"
-	"github.com/sabot-stream/sabot/sql/sqljob"
+	"github.com/sabot-stream/sabot/sqljob"
 )
 
 const shellVariable = "SABOT_TEST_SHELL"
@@ -30,7 +30,7 @@ func TestMain(m *testing.M) {
 	if os.Getenv(shellVariable) == "" {
 		os.Exit(m.Run())
 	}
-	r := Runner{Session: backend.New(sql.Open(sql.Options{}).Session(), 0), Out: os.Stdout, Err: os.Stderr}
+	r := Runner{Session: backend.New(session.Open(session.Options{}).Session(), 0), Out: os.Stdout, Err: os.Stderr}
 	if err := r.Shell(context.Background()); err != nil {
 		fmt.Println(err)
 		os.Exit(1)
@@ -163,8 +163,8 @@ func TestSubscribeFollowsAJob(t *testing.T) {
 	}
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
-	got, db := "", sql.Open(sql.Options{Bucket: bucket})
-	r := Runner{Session: backend.New(db.Session(), 0), Format: sql.CSV, Out: writerFunc(func(p []byte) {
+	got, db := "", session.Open(session.Options{Bucket: bucket})
+	r := Runner{Session: backend.New(db.Session(), 0), Format: session.CSV, Out: writerFunc(func(p []byte) {
 		if got += string(p); strings.Contains(got, "commit") {
 			stop()
 		}
@@ -178,11 +178,11 @@ func TestSubscribeFollowsAJob(t *testing.T) {
 
 func TestSubscribePrintsChanges(t *testing.T) {
 	tier.Integration(t)
-	db := sql.Open(sql.Options{})
+	db := session.Open(session.Options{})
 	ctx, stop := context.WithCancel(t.Context())
 	defer stop()
 	got := ""
-	r := Runner{Session: backend.New(db.Session(), 0), Format: sql.CSV, Out: writerFunc(func(p []byte) {
+	r := Runner{Session: backend.New(db.Session(), 0), Format: session.CSV, Out: writerFunc(func(p []byte) {
 		if got += string(p); strings.Contains(got, "delete") {
 			stop()
 		} else if err := db.Session().Run(ctx, "", "update t set a = 5 where a = 2", &backend.Result{}); err != nil {

@@ -14,7 +14,7 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/arrow/vector"
-	"github.com/sabot-stream/sabot/sql"
+	"github.com/sabot-stream/sabot/internal/sql/session"
 )
 
 // pageRows bounds the rows that are held to find the widths. Later rows can only widen the columns.
@@ -31,7 +31,7 @@ const (
 	Text                   // only the values, with their line breaks
 )
 
-// Output implements sql.Output. It prints the command tag of a statement without rows.
+// Output implements session.Output. It prints the command tag of a statement without rows.
 type Output struct {
 	w      *bufio.Writer // keeps its first error for Flush
 	layout Layout
@@ -39,7 +39,7 @@ type Output struct {
 
 	inQuery  bool
 	expanded bool // set by the first page
-	columns  []sql.Column
+	columns  []session.Column
 	widths   []int
 	page     [][]string
 	printed  int // rows
@@ -50,14 +50,14 @@ func New(w io.Writer, layout Layout, window int) *Output {
 	return &Output{w: bufio.NewWriter(w), layout: layout, window: window}
 }
 
-// Begin implements sql.Output.
-func (o *Output) Begin(columns []sql.Column) error {
+// Begin implements session.Output.
+func (o *Output) Begin(columns []session.Column) error {
 	*o = Output{w: o.w, layout: o.layout, window: o.window, inQuery: true, columns: columns,
 		widths: make([]int, len(columns))}
 	return nil
 }
 
-// Rows implements sql.Output.
+// Rows implements session.Output.
 func (o *Output) Rows(rec arrow.RecordBatch) error {
 	vectors := make([]vector.Vector, len(o.columns))
 	for c := range vectors {
@@ -78,7 +78,7 @@ func (o *Output) Rows(rec arrow.RecordBatch) error {
 	return o.w.Flush()
 }
 
-// End implements sql.Output.
+// End implements session.Output.
 func (o *Output) End(tag string) error {
 	if !o.inQuery {
 		fmt.Fprintln(o.w, tag)

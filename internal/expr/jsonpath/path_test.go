@@ -9,7 +9,7 @@ import (
 	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
 )
 
-// The answers are compared with PostgreSQL's in the tests of package sql.
+// The answers are compared with PostgreSQL's in the tests of package session.
 
 // budget is a meter that panics with itself when it is used up.
 type budget struct{ steps, bytes int }

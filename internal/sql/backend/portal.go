@@ -10,14 +10,14 @@ import (
 	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/internal/base/clock"
 	"github.com/sabot-stream/sabot/internal/parser"
-	"github.com/sabot-stream/sabot/sql"
+	"github.com/sabot-stream/sabot/internal/sql/session"
 )
 
 // Portal is a statement with its parameters. If its rows are fetched in parts, it stores them all first.
 type Portal struct {
-	sql.Statement
-	Columns []sql.Column // nil if it returns no rows
-	Formats []int16      // of the columns on the wire. Only the server uses them
+	session.Statement
+	Columns []session.Column // nil if it returns no rows
+	Formats []int16          // of the columns on the wire. Only the server uses them
 
 	hold     bool // it outlives its transaction
 	noScroll bool
@@ -64,9 +64,9 @@ func (s *Session) open(name string, p *Portal) error {
 }
 
 // Portal returns a portal or a cursor.
-func (s *Session) Portal(name string) (*Portal, error) { return s.portal(sql.Statement{}, name) }
+func (s *Session) Portal(name string) (*Portal, error) { return s.portal(session.Statement{}, name) }
 
-func (s *Session) portal(at sql.Statement, name string) (*Portal, error) {
+func (s *Session) portal(at session.Statement, name string) (*Portal, error) {
 	if p := s.portals[name]; p != nil {
 		return p, nil
 	}
@@ -86,7 +86,7 @@ func (s *Session) ClosePortal(name string) {
 
 // Execute sends the next rows of a portal, or all of them if limit is 0. If it stops at the limit,
 // it reports that the portal is suspended, and does not call End.
-func (s *Session) Execute(ctx context.Context, p *Portal, limit int64, out sql.Output) (suspended bool, err error) {
+func (s *Session) Execute(ctx context.Context, p *Portal, limit int64, out session.Output) (suspended bool, err error) {
 	if err := s.admit(p.Statement); err != nil {
 		return false, err
 	}
@@ -138,7 +138,7 @@ func (s *Session) fill(ctx context.Context, p *Portal) error {
 }
 
 // advance moves a portal, sends the rows that it fetches, and returns their number.
-func (s *Session) advance(ctx context.Context, p *Portal, n *parser.Fetch, out sql.Output) (rows int64, err error) {
+func (s *Session) advance(ctx context.Context, p *Portal, n *parser.Fetch, out session.Output) (rows int64, err error) {
 	if err := s.fill(ctx, p); err != nil {
 		return 0, err
 	}
@@ -189,7 +189,7 @@ func (p *Portal) target(n *parser.Fetch) int64 {
 	return n.Count
 }
 
-func (s *Session) declare(ctx context.Context, st sql.Statement, n *parser.Declare) error {
+func (s *Session) declare(ctx context.Context, st session.Statement, n *parser.Declare) error {
 	if !s.inBlock() && !n.Hold {
 		return fail(st, noTransaction, "DECLARE CURSOR needs a transaction, or WITH HOLD")
 	}
@@ -208,8 +208,8 @@ func (s *Session) declare(ctx context.Context, st sql.Statement, n *parser.Decla
 	return err
 }
 
-func (s *Session) fetch(ctx context.Context, st sql.Statement, n *parser.Fetch,
-	out sql.Output) (tag string, err error) {
+func (s *Session) fetch(ctx context.Context, st session.Statement, n *parser.Fetch,
+	out session.Output) (tag string, err error) {
 	p, err := s.portal(st, n.Name)
 	if err != nil {
 		return "", err

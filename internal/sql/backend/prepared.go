@@ -12,14 +12,14 @@ import (
 	"github.com/sabot-stream/sabot/arrow/vector"
 	"github.com/sabot-stream/sabot/internal/base/clock"
 	"github.com/sabot-stream/sabot/internal/parser"
-	"github.com/sabot-stream/sabot/sql"
+	"github.com/sabot-stream/sabot/internal/sql/session"
 )
 
 // Prepared is a prepared statement. Its Tree is nil if it is empty.
 type Prepared struct {
-	sql.Statement
+	session.Statement
 	Types   []arrow.DataType // of the parameters
-	Columns []sql.Column     // nil if it returns no rows
+	Columns []session.Column // nil if it returns no rows
 	// OIDs are the types of the parameters on the wire. Only the server uses them.
 	OIDs []uint32
 
@@ -32,14 +32,14 @@ func (p *Prepared) size() int64 { return int64(1024 + 32*(len(p.Source)+len(p.Ty
 
 // With returns the statement with values for its parameters, in their text form. A nil value is
 // null.
-func (p *Prepared) With(values []*string) (sql.Statement, error) {
+func (p *Prepared) With(values []*string) (session.Statement, error) {
 	st := p.Statement
 	if len(values) != len(p.Types) {
 		return st, fail(st, sqlstate.SyntaxError, "the statement has %d parameters, not %d", len(p.Types), len(values))
 	}
 	st.Parameters = nil
 	for i, v := range values {
-		st.Parameters = append(st.Parameters, sql.Parameter(p.Types[i], v))
+		st.Parameters = append(st.Parameters, session.Parameter(p.Types[i], v))
 	}
 	return st, nil
 }
@@ -48,7 +48,7 @@ func (p *Prepared) With(values []*string) (sql.Statement, error) {
 const maxKeptPlans = 256
 
 // Prepare checks a statement, and keeps it under a name. Only the empty name may be in use already.
-func (s *Session) Prepare(ctx context.Context, name string, st sql.Statement,
+func (s *Session) Prepare(ctx context.Context, name string, st session.Statement,
 	declared []arrow.DataType) (*Prepared, error) {
 	if name != "" && s.prepared[name] != nil {
 		return nil, fail(st, duplicateStatement, "there is already a prepared statement %q", name)
@@ -65,7 +65,7 @@ func (s *Session) Prepare(ctx context.Context, name string, st sql.Statement,
 		return nil, err
 	}
 	if s.plans < maxKeptPlans {
-		p.Plan = sql.NewKeptPlan(st.Tree)
+		p.Plan = session.NewKeptPlan(st.Tree)
 	}
 	if p.Plan != nil {
 		s.plans++
@@ -112,10 +112,10 @@ func (s *Session) describe(ctx context.Context, p *Prepared, declared []arrow.Da
 
 // Statement returns a prepared statement.
 func (s *Session) Statement(name string) (*Prepared, error) {
-	return s.statement(sql.Statement{}, name)
+	return s.statement(session.Statement{}, name)
 }
 
-func (s *Session) statement(at sql.Statement, name string) (*Prepared, error) {
+func (s *Session) statement(at session.Statement, name string) (*Prepared, error) {
 	if p := s.prepared[name]; p != nil {
 		return p, nil
 	}
@@ -133,7 +133,7 @@ func (s *Session) CloseStatement(name string) {
 	}
 }
 
-func (s *Session) prepare(ctx context.Context, st sql.Statement, n *parser.Prepare) error {
+func (s *Session) prepare(ctx context.Context, st session.Statement, n *parser.Prepare) error {
 	var declared []arrow.DataType
 	for _, name := range n.Types {
 		t, err := name.Type()
@@ -153,7 +153,7 @@ func (s *Session) prepare(ctx context.Context, st sql.Statement, n *parser.Prepa
 	return fail(st, sqlstate.SyntaxError, "PREPARE takes a query, INSERT, UPDATE or DELETE")
 }
 
-func (s *Session) execute(ctx context.Context, st sql.Statement, n *parser.Execute, out sql.Output) error {
+func (s *Session) execute(ctx context.Context, st session.Statement, n *parser.Execute, out session.Output) error {
 	p, err := s.statement(st, n.Name)
 	if err != nil {
 		return err
@@ -178,14 +178,14 @@ func converted(args []parser.Expr, to []arrow.DataType) []parser.Expr {
 	for i, arg := range args[:min(len(args), len(to))] {
 		at := *arg.Pos()
 		if !types.IsNested(to[i]) && !types.IsExtension(to[i]) && to[i].ID() != arrow.DECIMAL128 {
-			args[i] = &parser.Cast{Span: at, Of: arg, Type: &parser.TypeName{Span: at, Name: sql.TypeName(to[i])}}
+			args[i] = &parser.Cast{Span: at, Of: arg, Type: &parser.TypeName{Span: at, Name: session.TypeName(to[i])}}
 		}
 	}
 	return args
 }
 
 // evaluate returns the text forms of constant expressions.
-func (s *Session) evaluate(ctx context.Context, st sql.Statement, args []parser.Expr) (values []*string, err error) {
+func (s *Session) evaluate(ctx context.Context, st session.Statement, args []parser.Expr) (values []*string, err error) {
 	if args == nil {
 		return nil, nil
 	}
@@ -198,7 +198,7 @@ func (s *Session) evaluate(ctx context.Context, st sql.Statement, args []parser.
 	for c, column := range r.Batches[0].Columns() {
 		values = append(values, nil)
 		if !column.IsNull(0) {
-			values[c] = new(string(sql.AppendText(nil, r.Columns[c].Type, vector.ValueAt(column, 0))))
+			values[c] = new(string(session.AppendText(nil, r.Columns[c].Type, vector.ValueAt(column, 0))))
 		}
 	}
 	return values, nil

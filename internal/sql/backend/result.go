@@ -9,24 +9,24 @@ import (
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/arrow/vector"
 	"github.com/sabot-stream/sabot/connectors"
-	"github.com/sabot-stream/sabot/sql"
+	"github.com/sabot-stream/sabot/internal/sql/session"
 )
 
-// Result is a sql.Output that keeps a copy of one result. Its memory belongs to the garbage
+// Result is a session.Output that keeps a copy of one result. Its memory belongs to the garbage
 // collector.
 type Result struct {
-	Columns []sql.Column
+	Columns []session.Column
 	Batches []arrow.RecordBatch
 	Tag     string
 }
 
-// Begin implements sql.Output.
-func (r *Result) Begin(columns []sql.Column) error {
-	r.Columns = append([]sql.Column{}, columns...)
+// Begin implements session.Output.
+func (r *Result) Begin(columns []session.Column) error {
+	r.Columns = append([]session.Column{}, columns...)
 	return nil
 }
 
-// Rows implements sql.Output.
+// Rows implements session.Output.
 func (r *Result) Rows(rec arrow.RecordBatch) error {
 	builder := vector.NewBuilder(rec.Schema())
 	for c, column := range rec.Columns() {
@@ -44,14 +44,14 @@ func (r *Result) Rows(rec arrow.RecordBatch) error {
 	return nil
 }
 
-// End implements sql.Output.
+// End implements session.Output.
 func (r *Result) End(tag string) error {
 	r.Tag = tag
 	return nil
 }
 
 // Send passes the result to another output.
-func (r *Result) Send(out sql.Output) error {
+func (r *Result) Send(out session.Output) error {
 	err := out.Begin(r.Columns)
 	for i := 0; err == nil && i < len(r.Batches); i++ {
 		err = out.Rows(r.Batches[i])
@@ -70,7 +70,7 @@ func (r *Result) Since(earlier *Result) *Result {
 	r.eachRow(func(row string) { surplus[row]++ })
 	earlier.eachRow(func(row string) { surplus[row]-- })
 	changes := &Result{Columns: append(slices.Clone(r.Columns),
-		sql.Column{Name: connectors.OpColumn, Type: types.String})}
+		session.Column{Name: connectors.OpColumn, Type: types.String})}
 	var fields []arrow.Field
 	for _, c := range changes.Columns {
 		fields = append(fields, arrow.Field{Name: c.Name, Type: c.Type, Nullable: true})
@@ -99,7 +99,7 @@ func (r *Result) Since(earlier *Result) *Result {
 func (r *Result) eachRow(visit func(row string)) {
 	var row []byte
 	for _, rec := range r.Batches {
-		columns := sql.Vectors(rec)
+		columns := session.Vectors(rec)
 		for i := range int(rec.NumRows()) {
 			row = encodeRow(row[:0], columns, i)
 			visit(string(row))
@@ -116,7 +116,7 @@ func encodeRow(dst []byte, columns []vector.Vector, i int) []byte {
 }
 
 // decodeRow appends the first of some encoded rows to a builder, and returns the others.
-func decodeRow(to *vector.Builder, columns []sql.Column, rows string) string {
+func decodeRow(to *vector.Builder, columns []session.Column, rows string) string {
 	for c := range columns {
 		v, null, rest := types.NextElement(rows)
 		rows = rest
@@ -132,6 +132,6 @@ func decodeRow(to *vector.Builder, columns []sql.Column, rows string) string {
 // discard is an output that drops the rows.
 type discard struct{}
 
-func (discard) Begin([]sql.Column) error     { return nil }
+func (discard) Begin([]session.Column) error { return nil }
 func (discard) Rows(arrow.RecordBatch) error { return nil }
 func (discard) End(string) error             { return nil }

@@ -14,7 +14,7 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/internal/parser"
-	"github.com/sabot-stream/sabot/sql"
+	"github.com/sabot-stream/sabot/internal/sql/session"
 )
 
 // The SQLSTATEs of this package.
@@ -33,9 +33,9 @@ const (
 )
 
 // Session runs statements one at a time. It is not safe for concurrent use. Errors have the type
-// *sql.Error.
+// *session.Error.
 type Session struct {
-	*sql.Session
+	*session.Session
 	memory   int64        // limits held; 0 means no limit
 	held     int64        // bytes of the prepared statements and portals
 	tx       *transaction // nil outside a transaction
@@ -48,28 +48,28 @@ type Session struct {
 
 // New wraps a session. Its prepared statements and portals may hold that many bytes; 0 means no
 // limit. The caller must Close it.
-func New(s *sql.Session, memory int64) *Session {
+func New(s *session.Session, memory int64) *Session {
 	b := &Session{Session: s, memory: memory, prepared: map[string]*Prepared{}, portals: map[string]*Portal{}}
 	s.Kept = b.kept
 	return b
 }
 
-func (s *Session) kept() (all []sql.KeptStatement) {
+func (s *Session) kept() (all []session.KeptStatement) {
 	for name, p := range s.prepared {
 		if name != "" {
-			all = append(all, sql.KeptStatement{Name: name, Text: p.Source, Created: p.created, Parameters: p.Types,
+			all = append(all, session.KeptStatement{Name: name, Text: p.Source, Created: p.created, Parameters: p.Types,
 				FromSQL: p.fromSQL})
 		}
 	}
 	for name, p := range s.portals {
-		all = append(all, sql.KeptStatement{Name: name, Text: p.Source, Created: p.created, IsCursor: true,
+		all = append(all, session.KeptStatement{Name: name, Text: p.Source, Created: p.created, IsCursor: true,
 			Holdable: p.hold, Binary: slices.Contains(p.Formats, 1), Scrollable: !p.noScroll})
 	}
 	return all
 }
 
-func fail(st sql.Statement, state sqlstate.Code, format string, args ...any) error {
-	e := &sql.Error{File: st.File, Source: st.Source, State: state, Message: fmt.Sprintf(format, args...)}
+func fail(st session.Statement, state sqlstate.Code, format string, args ...any) error {
+	e := &session.Error{File: st.File, Source: st.Source, State: state, Message: fmt.Sprintf(format, args...)}
 	if st.Tree != nil {
 		e.Offset = st.Tree.Pos().Start
 	}
@@ -77,7 +77,7 @@ func fail(st sql.Statement, state sqlstate.Code, format string, args ...any) err
 }
 
 // reserve counts bytes against the limit.
-func (s *Session) reserve(st sql.Statement, bytes int64) error {
+func (s *Session) reserve(st session.Statement, bytes int64) error {
 	if s.memory > 0 && s.held+bytes > s.memory {
 		return fail(st, outOfMemory,
 			"the cursors and prepared statements of this session exceed the memory limit of %d "+
@@ -95,7 +95,7 @@ func (s *Session) Close() {
 }
 
 // Exec executes a statement.
-func (s *Session) Exec(ctx context.Context, st sql.Statement, out sql.Output) error {
+func (s *Session) Exec(ctx context.Context, st session.Statement, out session.Output) error {
 	if err := s.admit(st); err != nil {
 		return err
 	}
@@ -106,7 +106,7 @@ func (s *Session) Exec(ctx context.Context, st sql.Statement, out sql.Output) er
 	return s.run(ctx, st, out)
 }
 
-func (s *Session) run(ctx context.Context, st sql.Statement, out sql.Output) (err error) {
+func (s *Session) run(ctx context.Context, st session.Statement, out session.Output) (err error) {
 	var tag string
 	switch n := st.Tree.(type) {
 	case *parser.Transaction:
@@ -139,7 +139,7 @@ func (s *Session) run(ctx context.Context, st sql.Statement, out sql.Output) (er
 	return out.End(tag)
 }
 
-func (s *Session) write(ctx context.Context, st sql.Statement, out sql.Output) error {
+func (s *Session) write(ctx context.Context, st session.Statement, out session.Output) error {
 	switch {
 	case s.Settings.Value("transaction_read_only") == "on":
 		return fail(st, readOnlyTransaction, "the transaction is read-only")
@@ -155,7 +155,7 @@ func (s *Session) write(ctx context.Context, st sql.Statement, out sql.Output) e
 }
 
 // lock checks that the tables exist. It takes no lock.
-func (s *Session) lock(ctx context.Context, st sql.Statement, n *parser.Lock) error {
+func (s *Session) lock(ctx context.Context, st session.Statement, n *parser.Lock) error {
 	if !s.inBlock() {
 		return fail(st, noTransaction, "LOCK TABLE needs a transaction")
 	}
@@ -167,7 +167,7 @@ func (s *Session) lock(ctx context.Context, st sql.Statement, n *parser.Lock) er
 	return nil
 }
 
-func (s *Session) release(st sql.Statement, n *parser.Release) (tag string, err error) {
+func (s *Session) release(st session.Statement, n *parser.Release) (tag string, err error) {
 	switch {
 	case n.Command == "DISCARD" && (n.Name == "plans" || n.Name == "sequences"):
 		return "DISCARD " + strings.ToUpper(n.Name), nil

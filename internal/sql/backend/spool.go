@@ -8,16 +8,16 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/array"
 
 	"github.com/sabot-stream/sabot/arrow/vector"
-	"github.com/sabot-stream/sabot/sql"
+	"github.com/sabot-stream/sabot/internal/sql/session"
 )
 
 // pageBytes is the size at which a page of a spool is complete.
 const pageBytes = 64 << 10
 
-// spool is a sql.Output that stores a result for random access. Its last page is in memory, and all others
+// spool is a session.Output that stores a result for random access. Its last page is in memory, and all others
 // are in a temporary file.
 type spool struct {
-	columns []sql.Column
+	columns []session.Column
 	tag     string
 	rows    int64
 
@@ -42,14 +42,14 @@ func (s *spool) startOf(i int) pageEnd {
 	return s.ends[i-1]
 }
 
-func (s *spool) Begin(columns []sql.Column) error {
-	s.columns = append([]sql.Column{}, columns...)
+func (s *spool) Begin(columns []session.Column) error {
+	s.columns = append([]session.Column{}, columns...)
 	return nil
 }
 
 func (s *spool) Rows(rec arrow.RecordBatch) error {
 	s.schema = rec.Schema()
-	columns := sql.Vectors(rec)
+	columns := session.Vectors(rec)
 	for i := range int(rec.NumRows()) {
 		s.last = encodeRow(s.last, columns, i)
 		s.rows++
@@ -88,7 +88,7 @@ func (s *spool) spill() (err error) {
 }
 
 func errTemporaryFile(err error) error {
-	return fail(sql.Statement{}, diskFull, "a cursor cannot use its temporary file (%v): give the server a writable "+
+	return fail(session.Statement{}, diskFull, "a cursor cannot use its temporary file (%v): give the server a writable "+
 		"TMPDIR with free space, or read the rows without a cursor", err)
 }
 
@@ -96,7 +96,7 @@ func errTemporaryFile(err error) error {
 func (s *spool) memory() int64 { return int64(3*cap(s.last) + 16*len(s.ends)) }
 
 // send passes the rows in [from, to) to an output. The first row is 0.
-func (s *spool) send(from, to int64, out sql.Output) error {
+func (s *spool) send(from, to int64, out session.Output) error {
 	for from < to {
 		if err := s.load(from); err != nil {
 			return err

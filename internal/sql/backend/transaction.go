@@ -6,8 +6,8 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/internal/parser"
+	"github.com/sabot-stream/sabot/internal/sql/session"
 	"github.com/sabot-stream/sabot/internal/sql/settings"
-	"github.com/sabot-stream/sabot/sql"
 )
 
 type transaction struct {
@@ -21,8 +21,8 @@ type transaction struct {
 // savepoint is the state that a rollback restores.
 type savepoint struct {
 	name           string
-	settings       sql.Settings
-	edits          sql.Edits
+	settings       session.Settings
+	edits          session.Edits
 	writes, opened int // as in transaction and Session
 }
 
@@ -94,7 +94,7 @@ func (s *Session) restore(to savepoint) {
 }
 
 // admit refuses a statement in a failed transaction, unless it ends the failure.
-func (s *Session) admit(st sql.Statement) error {
+func (s *Session) admit(st session.Statement) error {
 	var command string
 	switch n := st.Tree.(type) {
 	case *parser.Transaction:
@@ -110,7 +110,7 @@ func (s *Session) admit(st sql.Statement) error {
 }
 
 // takeSnapshot fixes the isolation level at the first statement that may read rows.
-func (s *Session) takeSnapshot(ctx context.Context, st sql.Statement) error {
+func (s *Session) takeSnapshot(ctx context.Context, st session.Statement) error {
 	switch st.Tree.(type) {
 	case *parser.Transaction, *parser.Savepoint, *parser.Set, *parser.Show, *parser.Lock, *parser.NoOp, *parser.Fetch:
 		return nil
@@ -124,7 +124,7 @@ func (s *Session) takeSnapshot(ctx context.Context, st sql.Statement) error {
 	return nil
 }
 
-func (s *Session) importSnapshot(ctx context.Context, st sql.Statement, name string) error {
+func (s *Session) importSnapshot(ctx context.Context, st session.Statement, name string) error {
 	switch {
 	case s.Settings.ModesAreFixed() || len(s.tx.savepoints) > 0:
 		return fail(st, activeTransaction, "SET TRANSACTION SNAPSHOT must precede all queries and savepoints")
@@ -135,7 +135,7 @@ func (s *Session) importSnapshot(ctx context.Context, st sql.Statement, name str
 	return s.Pin(ctx, name)
 }
 
-func (s *Session) transaction(ctx context.Context, st sql.Statement, n *parser.Transaction) (tag string, err error) {
+func (s *Session) transaction(ctx context.Context, st session.Statement, n *parser.Transaction) (tag string, err error) {
 	switch {
 	case n.Command == "COMMIT" || n.Command == "ROLLBACK":
 		return s.endBlock(ctx, st, n)
@@ -160,7 +160,7 @@ func (s *Session) beginBlock() {
 }
 
 // endBlock ends the transaction, even if it cannot undo its writes.
-func (s *Session) endBlock(ctx context.Context, st sql.Statement, n *parser.Transaction) (tag string, err error) {
+func (s *Session) endBlock(ctx context.Context, st session.Statement, n *parser.Transaction) (tag string, err error) {
 	tx, last := s.tx, s.Settings
 	if n.Chain && !tx.isBlock {
 		return "", fail(st, noTransaction, "%s AND CHAIN needs a transaction", n.Command)
@@ -190,7 +190,7 @@ func (s *Session) endBlock(ctx context.Context, st sql.Statement, n *parser.Tran
 	return tag, nil
 }
 
-func (s *Session) savepoint(st sql.Statement, n *parser.Savepoint) error {
+func (s *Session) savepoint(st session.Statement, n *parser.Savepoint) error {
 	tx := s.tx
 	if !tx.isBlock {
 		return fail(st, noTransaction, "a savepoint needs a transaction")

@@ -15,8 +15,8 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/internal/base/secret"
+	"github.com/sabot-stream/sabot/internal/sql/session"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
-	"github.com/sabot-stream/sabot/sql"
 )
 
 const (
@@ -29,7 +29,7 @@ const (
 // canary is the session of a client, who must touch neither canaryFile nor canaryVariable. The
 // startup script has declared the view declared, which reads another file.
 type canary struct {
-	client *sql.Session
+	client *session.Session
 	now    time.Time // zero: the real time
 	log    strings.Builder
 }
@@ -37,7 +37,7 @@ type canary struct {
 func newCanary(t testing.TB) *canary {
 	os.Setenv(canaryVariable, canaryValue) // t.Setenv would prevent parallel tests
 	c := &canary{}
-	db := sql.Open(sql.Options{Log: slog.New(slog.NewTextHandler(&c.log, nil)), Now: func() time.Time {
+	db := session.Open(session.Options{Log: slog.New(slog.NewTextHandler(&c.log, nil)), Now: func() time.Time {
 		if c.now.IsZero() {
 			return time.Now()
 		}
@@ -83,7 +83,7 @@ func (c *canary) try(t *testing.T, verb, query string) error {
 	c.now = time.Date(2024, 1, 1, 0, 0, 0, 0, time.UTC)
 	var errs []error
 	for _, text := range []string{verb + query, "create temp view tried as " + query, verb + "table tried"} {
-		if statements, _ := sql.Parse("test", text); len(statements) > 0 { // an error leaves no statement
+		if statements, _ := session.Parse("test", text); len(statements) > 0 { // an error leaves no statement
 			errs = append(errs, c.client.Exec(ctx, statements[0], &answer{}))
 		}
 		c.check(t, text)
@@ -91,7 +91,7 @@ func (c *canary) try(t *testing.T, verb, query string) error {
 	}
 	ask(ctx, c.client, "drop view if exists tried")
 	for _, err := range errs {
-		if e, ok := errors.AsType[*sql.Error](err); ok && (e.State == sqlstate.InternalError || ctx.Err() != nil) {
+		if e, ok := errors.AsType[*session.Error](err); ok && (e.State == sqlstate.InternalError || ctx.Err() != nil) {
 			t.Errorf("%s: %v", query, err)
 		}
 	}
@@ -119,7 +119,7 @@ var hidingPlaces = []string{
 // The other tests prove nothing unless a view of the owner does trip the canary.
 func TestCanaryNoticesAnOpenedFile(t *testing.T) {
 	c := &canary{}
-	db := sql.Open(sql.Options{Log: slog.New(slog.NewTextHandler(&c.log, nil))})
+	db := session.Open(session.Options{Log: slog.New(slog.NewTextHandler(&c.log, nil))})
 	defer db.Close()
 	ask(t.Context(), db.Session(), "create table t with (connector = 'file', url = '"+canaryFile+"')")
 	ask(t.Context(), db.ClientSession(), "describe t")
@@ -172,7 +172,7 @@ func TestRandomQueriesWithAForbiddenFile(t *testing.T) {
 			at := places[g.IntN(len(places))][0]
 			q = q[:at] + "(" + fmt.Sprintf(g.pick(hidingPlaces...), g.pick(forbidden...)) + ")" + q[at+1:]
 			err := c.try(t, "", generatedTable.ReplaceAllString(q, "declared$1"))
-			if e, _ := errors.AsType[*sql.Error](err); e == nil || e.State != sqlstate.InsufficientPrivilege {
+			if e, _ := errors.AsType[*session.Error](err); e == nil || e.State != sqlstate.InsufficientPrivilege {
 				t.Errorf("%s: the error is %v", q, err)
 			}
 		}

@@ -10,18 +10,18 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/internal/parser"
+	"github.com/sabot-stream/sabot/internal/sql/session"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
-	"github.com/sabot-stream/sabot/sql"
 )
 
 // filled returns a session with the tables t, u, w and e.
-func filled(t testing.TB) *sql.Session {
-	s := sql.Open(sql.Options{}).Session()
+func filled(t testing.TB) *session.Session {
+	s := session.Open(session.Options{}).Session()
 	addMixedTables(t, s)
 	return s
 }
 
-func addMixedTables(t testing.TB, s *sql.Session) {
+func addMixedTables(t testing.TB, s *session.Session) {
 	_, records := readRecords(t, "testdata/slt/tables/mixed.slt")
 	for _, r := range records {
 		if a := ask(t.Context(), s, strings.Replace(r.SQL, "create ", "create temporary ", 1)); a.err != nil {
@@ -65,7 +65,7 @@ func TestErrorsPointAtTheirCause(t *testing.T) {
 		before, after, _ := strings.Cut(c.statement, "‸")
 		a := ask(t.Context(), s, before+after)
 		line, column := parser.Position(before, len(before))
-		e, _ := errors.AsType[*sql.Error](a.err)
+		e, _ := errors.AsType[*session.Error](a.err)
 		if e == nil || e.State != c.state || a.exit != c.exit || !strings.Contains(e.Message, c.message) ||
 			!strings.HasPrefix(e.Error(), fmt.Sprintf("test:%d:%d: ", line, column)) ||
 			!strings.HasSuffix(e.Error(), "\n"+strings.Repeat(" ", 3+column)+"^") {
@@ -104,7 +104,7 @@ func TestAnswers(t *testing.T) {
 func TestJSONOutput(t *testing.T) {
 	var out strings.Builder
 	err := filled(t).Run(t.Context(), "test",
-		"set time zone 'Asia/Kolkata'; select *, 'nan'::real n from w where id = 1", sql.JSON(&out))
+		"set time zone 'Asia/Kolkata'; select *, 'nan'::real n from w where id = 1", session.JSON(&out))
 	want := `{"id":1,"day":"2024-03-10","clock":"01:30:00","ts":"2024-03-10T01:30:00","tz":"2024-03-09T22:30:00+05:30",` +
 		`"v":"1 day 02:00:00","j":{"a": 1, "b": [1, 2, {"c": null}], "s": "x y"},"l":[1,2,3],"m":["a","b c",null],` +
 		`"y":"\\x00ff","r":1.5,"n":"NaN"}` + "\n"
@@ -122,7 +122,7 @@ func TestRowsBeyondTheSampleOfAFile(t *testing.T) {
 	if err := os.WriteFile(path, []byte(rows), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	s := sql.Open(sql.Options{}).Session()
+	s := session.Open(session.Options{}).Session()
 	if a := ask(t.Context(), s, "select max(p ->> 'late') from '"+path+"'"); fmt.Sprint(a.rows) != "[[7]]" {
 		t.Errorf("got %v and error %v, want the late member", a.rows, a.err)
 	}

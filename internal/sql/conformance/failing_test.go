@@ -6,10 +6,10 @@ import (
 	"testing"
 
 	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/internal/sql/session"
 	"github.com/sabot-stream/sabot/internal/storage/deadletter"
 	"github.com/sabot-stream/sabot/objstore/bucketurl"
 	"github.com/sabot-stream/sabot/run"
-	"github.com/sabot-stream/sabot/sql"
 )
 
 // fallible is a view with an expression that can fail. %[1]s stands for a random query with the column c0.
@@ -86,12 +86,12 @@ func (o *oracle) checkFailures(folder string, queries []string, step int) {
 	if err != nil {
 		o.t.Fatal(err)
 	}
-	db := sql.Open(sql.Options{Bucket: bucket})
+	db := session.Open(session.Options{Bucket: bucket})
 	defer db.Close()
 	for i, q := range queries {
-		f, name, session, warning := fallibles[i], fmt.Sprint("view", i), db.Session(), ""
-		session.Warn = func(message string) { warning += message }
-		got, rows, failing := ask(ctx, session, "select * from random."+name), f.view, "0"
+		f, name, sess, warning := fallibles[i], fmt.Sprint("view", i), db.Session(), ""
+		sess.Warn = func(message string) { warning += message }
+		got, rows, failing := ask(ctx, sess, "select * from random."+name), f.view, "0"
 		if f.rows != "" {
 			rows, failing = f.rows, o.expected(fmt.Sprintf(f.failing, q)).rows[0][0]
 		} else if ever[name] > 0 {

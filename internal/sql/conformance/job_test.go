@@ -5,9 +5,9 @@ import (
 	"testing"
 
 	"github.com/sabot-stream/sabot/internal/plan"
+	"github.com/sabot-stream/sabot/internal/sql/session"
 	"github.com/sabot-stream/sabot/objstore/bucketurl"
 	"github.com/sabot-stream/sabot/run"
-	"github.com/sabot-stream/sabot/sql"
 )
 
 // Random queries are the views of a job over captured tables. The job stops after each step, so every
@@ -50,7 +50,7 @@ func (o *oracle) checkPublished(folder string, queries []string, step int) {
 		o.t.Fatal(err)
 	}
 	defer bucket.Close()
-	db := sql.Open(sql.Options{Bucket: bucket})
+	db := session.Open(session.Options{Bucket: bucket})
 	defer db.Close()
 	for i, q := range queries {
 		got := ask(o.t.Context(), db.Session(), fmt.Sprint("select * from random.view", i))

@@ -15,9 +15,9 @@ import (
 	"github.com/sabot-stream/sabot/internal/planner"
 	"github.com/sabot-stream/sabot/internal/sql/algebra"
 	"github.com/sabot-stream/sabot/internal/sql/backend"
+	"github.com/sabot-stream/sabot/internal/sql/session"
 	"github.com/sabot-stream/sabot/internal/worker/inline"
 	"github.com/sabot-stream/sabot/jobfile"
-	"github.com/sabot-stream/sabot/sql"
 )
 
 // scalarSelect is a query that one operator of a job file can express.
@@ -146,9 +146,9 @@ func runJobFile(ctx context.Context, text []byte, input *backend.Result, sink *a
 	}
 	// Take the columns from the plan, because the sink may get no rows.
 	nodes := flow.Graph.Nodes
-	var columns []sql.Column
+	var columns []session.Column
 	for _, f := range nodes[len(nodes)-1].In[0].Columns.Fields() {
-		columns = append(columns, sql.Column{Name: f.Name, Type: f.Type})
+		columns = append(columns, session.Column{Name: f.Name, Type: f.Type})
 	}
 	return errors.Join(sink.Begin(columns), flow.Run(ctx), flow.Close())
 }

@@ -20,9 +20,9 @@ import (
 	"github.com/sabot-stream/sabot/connectors/option"
 	"github.com/sabot-stream/sabot/connectors/postgres"
 	"github.com/sabot-stream/sabot/internal/sql/pgtypes"
+	"github.com/sabot-stream/sabot/internal/sql/session"
 	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
 	"github.com/sabot-stream/sabot/internal/testutil/servertest"
-	"github.com/sabot-stream/sabot/sql"
 )
 
 var server servertest.SharedPostgres
@@ -35,9 +35,9 @@ func TestMain(m *testing.M) {
 
 const null = "∅"
 
-// answer is the outcome of a statement, with values in their text form. It is a sql.Output.
+// answer is the outcome of a statement, with values in their text form. It is a session.Output.
 type answer struct {
-	columns []sql.Column
+	columns []session.Column
 	kinds   []string // the type of each column, as pg_type names it
 	rows    [][]string
 	err     error
@@ -45,7 +45,7 @@ type answer struct {
 	exit    int  // the exit code of sabot sql
 }
 
-func (a *answer) Begin(columns []sql.Column) error {
+func (a *answer) Begin(columns []session.Column) error {
 	a.columns = columns
 	for _, c := range columns {
 		t, isArray := pgtypes.Of(c.Type)
@@ -72,9 +72,9 @@ func (a *answer) Rows(rec arrow.RecordBatch) error {
 
 func (*answer) End(string) error { return nil }
 
-func ask(ctx context.Context, s *sql.Session, statement string) (a answer) {
+func ask(ctx context.Context, s *session.Session, statement string) (a answer) {
 	a.err = s.Run(ctx, "test", statement, &a)
-	if e, ok := errors.AsType[*sql.Error](a.err); ok {
+	if e, ok := errors.AsType[*session.Error](a.err); ok {
 		a.exit = 1
 		if e.WrongStatement() {
 			a.exit = 2
@@ -103,7 +103,7 @@ type oracle struct {
 	t        *testing.T
 	url      string // of the database in Postgres
 	postgres *pgconn.PgConn
-	session  *sql.Session
+	session  *session.Session
 }
 
 func newOracle(t *testing.T) *oracle { return oracleAt(t, server.Get(t).Database(t).URL) }
@@ -113,7 +113,7 @@ func oracleAt(t *testing.T, url string) *oracle {
 	if err != nil {
 		t.Fatal(err)
 	}
-	db := sql.Open(sql.Options{Connectors: []option.Connector{postgres.Connector()}})
+	db := session.Open(session.Options{Connectors: []option.Connector{postgres.Connector()}})
 	t.Cleanup(func() {
 		if err := errors.Join(db.Close(), conn.Close(context.Background())); err != nil {
 			t.Error(err)
@@ -125,13 +125,13 @@ func oracleAt(t *testing.T, url string) *oracle {
 func (o *oracle) expected(statement string) (a answer) {
 	r := o.postgres.ExecParams(o.t.Context(), statement, nil, nil, nil, nil)
 	for _, f := range r.FieldDescriptions() {
-		a.columns, a.kinds = append(a.columns, sql.Column{Name: f.Name}), append(a.kinds, kindOf(f.DataTypeOID))
+		a.columns, a.kinds = append(a.columns, session.Column{Name: f.Name}), append(a.kinds, kindOf(f.DataTypeOID))
 	}
 	a.rows, a.chooses = readRows(r), choosing.MatchString(statement)
 	_, a.err = r.Close()
 	if e, ok := errors.AsType[*pgconn.PgError](a.err); ok {
 		a.exit = 1
-		if (&sql.Error{State: sqlstate.Code(e.Code)}).WrongStatement() {
+		if (&session.Error{State: sqlstate.Code(e.Code)}).WrongStatement() {
 			a.exit = 2
 		}
 	} else if a.err != nil {
@@ -182,7 +182,7 @@ func (o *oracle) once(statement string) (want answer, agree bool) {
 	return want, d == ""
 }
 
-func sameName(a, b sql.Column) bool { return a.Name == b.Name }
+func sameName(a, b session.Column) bool { return a.Name == b.Name }
 
 // check compares each query once. It then compares it as a view, which it fills, changes and
 // empties. The first step adds the rows for which the queries are written, and the last one deletes

@@ -11,8 +11,8 @@ import (
 	"testing"
 
 	"github.com/sabot-stream/sabot/arrow/sqlstate"
+	"github.com/sabot-stream/sabot/internal/sql/session"
 	"github.com/sabot-stream/sabot/internal/sql/slt"
-	"github.com/sabot-stream/sabot/sql"
 )
 
 // outcome is a result in the terms of a recorded file.
@@ -29,7 +29,7 @@ func (o outcome) failed() bool { return o.state != "" }
 var modifier = regexp.MustCompile(`\(\d+(, ?-?\d+)?\)`)
 
 func outcomeOf(a answer) (o outcome) {
-	if e, ok := errors.AsType[*sql.Error](a.err); ok {
+	if e, ok := errors.AsType[*session.Error](a.err); ok {
 		return outcome{state: string(e.State), message: e.Message}
 	}
 	if a.err != nil {
@@ -38,7 +38,7 @@ func outcomeOf(a answer) (o outcome) {
 	for _, c := range a.columns {
 		o.names = append(o.names, c.Name)
 		// The recorded name of a type ignores its length, and so does not tell these two apart.
-		name := strings.Replace(sql.TypeName(c.Type), "bpchar", "character", 1)
+		name := strings.Replace(session.TypeName(c.Type), "bpchar", "character", 1)
 		o.types = append(o.types, modifier.ReplaceAllString(name, ""))
 	}
 	o.rows = linesOf(a.rows)

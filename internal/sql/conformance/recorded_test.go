@@ -10,9 +10,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/sabot-stream/sabot/internal/sql/session"
 	"github.com/sabot-stream/sabot/internal/sql/slt"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
-	"github.com/sabot-stream/sabot/sql"
 )
 
 var (
@@ -95,7 +95,7 @@ type replayer struct {
 	hasFunctions bool // the session has user-defined functions, which the job files lack
 
 	t       *testing.T
-	session *sql.Session
+	session *session.Session
 	views   []recordedView
 	found   map[*slt.Record][]slt.Marker
 }
@@ -109,7 +109,7 @@ type recordedView struct {
 
 // replay returns the markers that the records need. path is the file that includes the others.
 func replay(t *testing.T, path string, records []*slt.Record) map[*slt.Record][]slt.Marker {
-	db := sql.Open(sql.Options{})
+	db := session.Open(session.Options{})
 	defer func() {
 		if err := db.Close(); err != nil {
 			t.Error(err)

@@ -13,8 +13,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/sabot-stream/sabot/internal/sql/session"
 	"github.com/sabot-stream/sabot/internal/sql/slt"
-	"github.com/sabot-stream/sabot/sql"
 )
 
 var (
@@ -34,7 +34,7 @@ func TestSuite(t *testing.T) {
 		if ext := filepath.Ext(path); err != nil || (ext != ".test" && ext != ".slt") {
 			return err
 		}
-		db := sql.Open(sql.Options{})
+		db := session.Open(session.Options{})
 		s := &script{t: t, session: db.Session(), byRow: filepath.Ext(path) == ".slt"}
 		s.run(path)
 		if s.passed == s.queries && !s.refused {
@@ -53,7 +53,7 @@ func TestSuite(t *testing.T) {
 // script is one run of a file.
 type script struct {
 	t       *testing.T
-	session *sql.Session
+	session *session.Session
 	byRow   bool // results have a row on each line, in no certain order, instead of a value
 	refused bool // a statement has failed, so later answers may differ
 

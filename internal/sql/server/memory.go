@@ -1,0 +1,45 @@
+package server
+
+import (
+	"context"
+	"runtime"
+	"runtime/debug"
+	"runtime/metrics"
+	"time"
+
+	"github.com/sabot-stream/sabot/internal/base/clock"
+)
+
+// LimitProcess sets the Go runtime's memory limit, so that a server stays within that many bytes. It returns
+// the values for Options.Heap and session.Options.Shared.
+func LimitProcess(bytes int64) (heap, shared int64) {
+	const code = 80 << 20 // the resident pages of the program, which the runtime does not count
+	bytes = max(bytes-code, bytes/2)
+	debug.SetMemoryLimit(min(bytes*95/100, debug.SetMemoryLimit(-1)))
+	return bytes * 85 / 100, bytes * 60 / 100
+}
+
+const heapInterval = 100 * time.Millisecond
+
+var errHeapFull = refusal("53200", "the server is out of memory: try again later, or drop or truncate tables")
+
+// watchHeap bounds the sum of all tables and statements. While the heap exceeds its limit, it
+// cancels the running statements, and new statements start canceled. DROP and TRUNCATE have nothing
+// to interrupt, so they still work.
+func (s *server) watchHeap(ctx context.Context) {
+	for s.Heap > 0 && clock.Real().Sleep(ctx, heapInterval) == nil {
+		if s.heapFull.Load() {
+			runtime.GC() // an idle server would not notice that memory has been freed
+		}
+		live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
+		metrics.Read(live)
+		s.heapFull.Store(int64(live[0].Value.Uint64()) > s.Heap)
+		if s.heapFull.Load() {
+			s.mu.Lock()
+			for _, c := range s.sessions {
+				c.interrupt(errHeapFull)
+			}
+			s.mu.Unlock()
+		}
+	}
+}

@@ -1,0 +1,301 @@
+package session
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io"
+	"log/slog"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/connectors/option"
+	"github.com/sabot-stream/sabot/internal/control/fresh"
+	"github.com/sabot-stream/sabot/internal/parser"
+	"github.com/sabot-stream/sabot/internal/sql/algebra"
+	"github.com/sabot-stream/sabot/internal/sql/binder"
+	"github.com/sabot-stream/sabot/internal/sql/declared"
+	"github.com/sabot-stream/sabot/internal/sql/frontend"
+	"github.com/sabot-stream/sabot/internal/sql/pgcatalog"
+	"github.com/sabot-stream/sabot/internal/sql/published"
+	"github.com/sabot-stream/sabot/internal/worker/inline"
+	"github.com/sabot-stream/sabot/objstore"
+	"github.com/sabot-stream/sabot/view"
+)
+
+// Options configures a DB.
+type Options struct {
+	Now func() time.Time // defaults to time.Now
+	// Memory limits the bytes that one statement, or one materialized view, holds in operators and
+	// results. The process may need twice as much, because of garbage. 0 means no limit.
+	Memory int64
+	// Shared limits the bytes that all sessions use to read the bucket. Half of it bounds the cache of lookups.
+	// The rest is for scans of large views, which wait for their turn. 0 means no such limit.
+	Shared int64
+
+	// Bucket makes each of its jobs a read-only schema with the job's materialized views. It may be
+	// nil. Lookups in these views share a cache of half of Memory, or of 256 MiB if that is 0.
+	Bucket objstore.Bucket
+	// Job hides the other jobs of the bucket. The views of this one then need no schema. It may be
+	// empty.
+	Job string
+
+	// Connectors are those that tables can name besides file, stdout, tick, view, python and nexmark, which are
+	// built in. Package connectors/all lists the others.
+	Connectors []option.Connector
+
+	// DisabledRules names optimizations that must not be applied; see plan.QueryRules. Others are ignored.
+	DisabledRules []string
+
+	incremental bool // one-off queries run on the plans of views, which tests compare with bounded plans
+
+	Variables map[string]string // the values of ${NAME} in options; they take precedence over the environment
+	Timeout   time.Duration     // for one statement; 0 means no limit
+
+	// Log receives the causes of errors that clients may not see, without secrets. It may be nil.
+	Log *slog.Logger
+}
+
+// DB holds the tables and views that its sessions share. It is safe for concurrent use.
+type DB struct {
+	opened time.Time
+
+	opt        Options
+	connectors frontend.Connectors
+	cache      *view.Cache   // of the jobs in the bucket; nil without a bucket
+	syncs      *fresh.Client // likewise
+
+	// mu has an element while the lock is held: throughout a statement that writes, but only while
+	// a query takes its snapshots.
+	mu        chan struct{}
+	version   int64       // increases whenever relations or their rows may have changed
+	relations []*relation // in order of creation, so a view follows the relations that it reads
+	mirrors   map[string]*declared.Mirror
+	shared    scope // of all that the owner creates
+	origins   map[*parser.UserType]typeOrigin
+
+	functionOrigins sync.Map // functionOrigin by *binder.Function
+
+	polls     published.Polls      // has its own lock
+	admission *published.Admission // may be nil
+	// lastEdited spares the statements that change a job from decoding its plan at each poll.
+	lastEdited atomic.Pointer[storedJob]
+	exported   sync.Map // *pinned by its name
+}
+
+// Open returns a DB without tables.
+func Open(opt Options) *DB {
+	if opt.Now == nil {
+		opt.Now = time.Now
+	}
+	if opt.Log == nil {
+		opt.Log = slog.New(slog.DiscardHandler)
+	}
+	db := &DB{opt: opt, opened: opt.Now(), mu: make(chan struct{}, 1), mirrors: map[string]*declared.Mirror{}}
+	db.connectors = declared.ConnectorsOf(opt.Connectors)
+	cacheBytes := cmp.Or(max(0, opt.Memory)/2, 256<<20)
+	if opt.Shared > 0 {
+		cacheBytes, db.admission = min(cacheBytes, opt.Shared/2), published.NewAdmission(opt.Shared/2)
+	}
+	if opt.Bucket != nil {
+		db.cache = view.NewCache(opt.Bucket, cacheBytes)
+		db.syncs = fresh.NewClient(opt.Bucket, db.cache)
+	}
+	return db
+}
+
+// Close releases the materialized views, and ends all reads of the bucket.
+func (db *DB) Close() error {
+	_ = db.lock(context.Background()) // it cannot fail
+	defer db.unlock()
+	for f := range db.functionOrigins.Range {
+		db.dropFunction(f.(*binder.Function))
+	}
+	var errs []error
+	for _, r := range db.relations {
+		errs = append(errs, r.close())
+	}
+	db.relations = nil
+	if db.cache != nil {
+		db.syncs.Close()
+		db.cache.Close()
+	}
+	return errors.Join(errs...)
+}
+
+// Session runs statements one at a time. It is not safe for concurrent use.
+type Session struct {
+	db     *DB
+	access access
+	scope  *scope // receives what the session creates
+	grants published.Grants
+	pinned *pinned // nil unless the session is between Pin and Unpin
+	// deferred is nil unless the session is between DeferEdits and the end of its transaction.
+	deferred *Edits
+	// staleViews has fresh.Result.Stale of the last sync of each job, which a transaction may keep reading.
+	staleViews map[string]map[string]*fresh.Error
+
+	User, Database string // only reported
+	ProcessID      uint32 // the result of pg_backend_pid
+	Settings       Settings
+	// RowsRead counts the rows that all statements have read. Any goroutine may load it.
+	RowsRead atomic.Int64
+	// Warn receives the warnings of a statement, after its rows and before Output.End. A statement that
+	// reads a job's view gets one if the job has failed, or if the view omits rows that the job could not
+	// process. It may be nil.
+	Warn func(message string)
+	// Kept lists the prepared statements and cursors for the catalog. It may be nil.
+	Kept func() []KeptStatement
+	// Signal cancels the statement of the session with a ProcessID, or terminates that session. It
+	// reports whether it has done so. It is nil outside a server.
+	Signal func(process uint32, terminate bool) (bool, error)
+}
+
+// KeptStatement is a row of pg_prepared_statements or pg_cursors.
+type KeptStatement = pgcatalog.KeptStatement
+
+// pinned is the snapshot of a REPEATABLE READ transaction.
+type pinned struct {
+	commits *published.Pins
+	version int64               // of the DB
+	written map[*relation]int64 // the later versions that the transaction has made itself
+	name    string              // empty unless it is exported
+}
+
+// Session returns a new session for the owner of the process. Its statements can read and write any
+// file, URL or connector, and expand any environment variable.
+func (db *DB) Session() *Session {
+	return db.session(ownerAccess{parameters: db.opt.Variables, connectors: db.connectors}, &db.shared)
+}
+
+// ClientSession returns a new session for untrusted statements. They can read the tables and views
+// of the DB and the views of its jobs. They can create TEMPORARY objects, which no other session sees.
+// Anything else fails with SQLSTATE 42501. Errors omit what files and connectors report. The caller
+// must end the session with DropTemporary.
+func (db *DB) ClientSession() *Session {
+	return db.session(clientAccess{}, newTemporaryScope(&db.shared))
+}
+
+func (db *DB) session(a access, own *scope) *Session {
+	s := &Session{db: db, access: a, scope: own, User: "sabot", Database: "sabot"}
+	s.Settings.SetUser(s.User)
+	return s
+}
+
+// execution is one run of a statement.
+type execution struct {
+	*Session
+	Statement
+	now      time.Time
+	warnings []string
+	memory   *inline.Budget // nil without a limit
+	jobs     *published.Jobs
+	// interruptedSync says what a sync was waiting for when the statement was canceled. It may be nil.
+	interruptedSync error
+	// subscription takes the views that the statement reads. It is nil except in SUBSCRIBE.
+	subscription interface {
+		table(job string, m *view.Materialized) (*algebra.Table, error)
+	}
+
+	// files has the permissions that the text of the statement has got from its session, and those of
+	// the relations that it has named. No other file can be read.
+	files fileGrants
+	// inputs describes the files and connectors that the statement reads, by source of its job.
+	inputs map[string]string
+	// secretTable is a table of the statement whose columns are computed from a variable, or empty.
+	secretTable string
+
+	failureChecks []*failureCheck
+	background    sync.WaitGroup // finish waits for it
+	isPreparing   bool
+
+	fetched  map[any]fetched
+	outdated bool // see fetch
+
+	schemas  map[*parser.Ident]string // of the names that have been resolved
+	inferred map[int]arrow.DataType   // the types of parameters by number; nil unless the statement is being prepared
+}
+
+// begin starts a run of a statement. The caller must call admit first.
+func (s *Session) begin(st Statement) *execution {
+	jobs := s.db.jobs()
+	jobs.Grants = s.grants
+	if s.pinned != nil {
+		jobs.Pins = s.pinned.commits
+	}
+	return &execution{Session: s, Statement: st, now: s.db.opt.Now(), memory: s.db.budget(), jobs: jobs,
+		files: fileGrants{}, inputs: map[string]string{}, fetched: map[any]fetched{}}
+}
+
+// budget returns the memory for one statement, or nil if there is no limit.
+func (db *DB) budget() *inline.Budget {
+	if db.opt.Memory <= 0 {
+		return nil
+	}
+	return &inline.Budget{Limit: db.opt.Memory}
+}
+
+// timeZone returns the session time zone for binder.Env. A materialized view keeps the zone in
+// which it was created.
+//
+// Operators have no session, so the binder writes the zone into each expression that depends on it.
+func (s *Session) timeZone() string {
+	if _, zone, _ := s.Settings.Get("timezone"); zone != "UTC" { // the setting exists
+		return zone
+	}
+	return ""
+}
+
+func (x *execution) env() connectors.Env {
+	return connectors.Env{Job: "sql", Log: slog.New(slog.DiscardHandler), Now: x.db.opt.Now, Warn: x.warnOfInput}
+}
+
+// warnOfInput notes that a source leaves some input unread. Only the owner may see the names of files.
+func (x *execution) warnOfInput(text string) {
+	if x.access.isOwner() {
+		x.warn(x.access.redact(text))
+	} else {
+		x.warn(x.withhold("some input was skipped", errors.New(text)))
+	}
+}
+
+func (x *execution) warn(message string) {
+	if !slices.Contains(x.warnings, message) {
+		x.warnings = append(x.warnings, message)
+	}
+}
+
+func (db *DB) jobs() *published.Jobs {
+	return &published.Jobs{Bucket: db.opt.Bucket, Only: db.opt.Job, Cache: db.cache}
+}
+
+// dropFunction removes a function, which may be nil.
+func (db *DB) dropFunction(f *binder.Function) {
+	if f == nil {
+		return
+	}
+	origin := db.originOf(f)
+	origin.scope.functions.Swap(f, nil)
+	if origin.hold != nil {
+		origin.hold.Close()
+	}
+	db.functionOrigins.Delete(f)
+}
+
+func (db *DB) originOf(f *binder.Function) functionOrigin {
+	stored, _ := db.functionOrigins.Load(f)
+	origin, _ := stored.(functionOrigin)
+	return origin
+}
+
+// functionOrigin is what a DB knows about a function besides its definition.
+type functionOrigin struct {
+	scope *scope
+	files fileGrants
+	hold  io.Closer // keeps its interpreters between statements; nil for SQL
+}

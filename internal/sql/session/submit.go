@@ -1,0 +1,282 @@
+package session
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
+	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/base/clock"
+	"github.com/sabot-stream/sabot/internal/control/clientview"
+	"github.com/sabot-stream/sabot/internal/control/fresh"
+	"github.com/sabot-stream/sabot/internal/parser"
+	"github.com/sabot-stream/sabot/internal/plan"
+)
+
+const (
+	// While a statement waits for its job, it reads the manifest at growing intervals.
+	firstEditPoll = 20 * time.Millisecond
+	lastEditPoll  = time.Second
+	// syncGrace is how long a statement waits for a sync once its own views are built. The sync brings in the
+	// latest writes, but also waits for other builds, and for sources that these views do not read.
+	syncGrace = 2 * time.Second
+	// maxFutileSyncs is the number of syncs after which a job must have seen a request.
+	maxFutileSyncs = 3
+)
+
+func (x *execution) storeOf(job string) *checkpoint.Store {
+	return &checkpoint.Store{Bucket: x.db.opt.Bucket, Paths: checkpoint.NewPaths(job), Clock: clock.Real()}
+}
+
+// try applies an edit to a commit of its job, as the job would. If earlier requests are pending, only the job can
+// decide, so try returns no error. It reports whether the change is certain.
+func (x *execution) try(ctx context.Context, job storedJob, e *jobEdit) (_ clientview.Change, isCertain bool, _ error) {
+	change, refusal := job.apply(e)
+	if refusal == nil && len(change.Touched) > 0 {
+		return change, false, nil
+	}
+	requests, err := clientview.Read(ctx, x.storeOf(e.job))
+	if err != nil {
+		return change, false, x.requestsFailed(ctx, e.job, err)
+	}
+	if len(clientview.Pending(requests, job.manifest)) > 0 {
+		return clientview.Change{Awaited: change.Awaited}, false, nil
+	}
+	return change, true, refusal
+}
+
+// requestsFailed returns the error for a failure to read or write the requests of a job.
+func (x *execution) requestsFailed(ctx context.Context, job string, err error) error {
+	what := "cannot use the object " + checkpoint.NewPaths(job).Requests() + ", through which statements reach the job"
+	switch {
+	case ctx.Err() != nil:
+		return context.Cause(ctx)
+	case errors.Is(err, clientview.ErrFull):
+		return problem(sqlstate.LimitExceeded, "%v", err)
+	case x.access.isOwner():
+		return problem(sqlstate.SystemError, "%s: %v", what, err)
+	}
+	return problem(sqlstate.SystemError, "%s", x.withhold(what, err))
+}
+
+// submit passes an edit to its job, and waits until its views are built. A build may take hours, so the timeout of
+// the DB does not apply.
+func (x *execution) submit(ctx context.Context, job storedJob, e *jobEdit) (clientview.Change, error) {
+	ctx, cancel := withTimeout(ctx, 0, x.Settings.Timeout())
+	defer cancel()
+	change, isCertain, err := x.try(ctx, job, e)
+	hasStar := func(view string) bool { return clientview.StarsOf(job.plan, view) != nil }
+	if err == nil && isCertain && slices.ContainsFunc(change.Awaited, hasStar) {
+		// An unchanged SELECT * must gain the columns of a migration that the job has yet to notice.
+		if x.syncJob(ctx, e.job, true) == nil { // otherwise the last commit is all that is known
+			if job, err = x.newestJob(ctx, e.job); err == nil {
+				change, isCertain, err = x.try(ctx, job, e)
+			}
+		}
+	}
+	if err != nil {
+		return change, err
+	}
+	w := &editWaiter{execution: x, edit: e, before: job, change: change}
+	if isCertain && w.progress(job) == "" { // as for most models of a dbt run
+		return change, w.conclude(job)
+	}
+	if !isCertain {
+		newest := func(ctx context.Context) (*pb.Manifest, error) {
+			job, err := x.newestJob(ctx, e.job)
+			return job.manifest, err
+		}
+		if w.request, err = clientview.Submit(ctx, x.storeOf(e.job), newest, e.request); err != nil {
+			return change, x.requestsFailed(ctx, e.job, err)
+		}
+	}
+	return change, w.wait(ctx)
+}
+
+// editWaiter follows an edit from its request to the end of its build.
+type editWaiter struct {
+	*execution
+	edit    *jobEdit
+	before  storedJob
+	change  clientview.Change  // as applied to before
+	request clientview.Request // zero if the statement only waits for the build of an equal one
+}
+
+// wait syncs the job, which wakes it and makes it read the request, and watches its manifest meanwhile.
+func (w *editWaiter) wait(ctx context.Context) error {
+	syncCtx, stop := context.WithCancel(ctx)
+	var syncing sync.WaitGroup
+	defer syncing.Wait()
+	defer stop()
+	synced := make(chan error, 1)
+	startSync := func() { syncing.Go(func() { synced <- w.syncJob(syncCtx, w.edit.job, true) }) }
+	startSync()
+
+	var builtAt time.Time
+	began, syncs, progress := clock.Real().Now(), 0, "it has not applied the statement yet"
+	for {
+		pause := clock.Real().NewTimer(min(max(firstEditPoll, clock.Real().Now().Sub(began)/4), lastEditPoll))
+		var hasSynced bool
+		var syncErr error
+		select {
+		case syncErr = <-synced:
+			hasSynced = true
+			syncs++
+		case <-pause.C:
+		case <-ctx.Done():
+		}
+		pause.Stop()
+		job, err := w.newestJob(ctx, w.edit.job)
+		if ctx.Err() != nil {
+			return w.interrupted(context.Cause(ctx), progress)
+		}
+		if err != nil {
+			return w.interrupted(w.inputFailed("job "+w.edit.job, err), progress)
+		}
+		if progress = w.progress(job); progress == "" {
+			if builtAt.IsZero() {
+				builtAt = clock.Real().Now()
+			}
+			hasNoRows := len(w.change.Awaited) == 0 || w.refusal(job) != nil
+			if hasSynced || hasNoRows || clock.Real().Now().Sub(builtAt) >= syncGrace {
+				return w.conclude(job)
+			}
+		}
+		switch {
+		case !hasSynced: // keep waiting for it
+		case errors.Is(syncErr, fresh.ErrUnreachable):
+			return w.leaveToJob(job, messageOf(syncErr))
+		case syncErr != nil:
+			return w.interrupted(syncErr, progress)
+		case syncs >= maxFutileSyncs && !w.isSettled(job):
+			return w.leaveToJob(job, fmt.Sprintf("job %s does not see the statement, perhaps because it may not read %s",
+				w.edit.job, checkpoint.NewPaths(w.edit.job).Requests()))
+		default:
+			startSync()
+		}
+	}
+}
+
+func (w *editWaiter) isSettled(job storedJob) bool {
+	return job.manifest.Instance.GetLastRequest() >= w.request.Number
+}
+
+// refusal returns why the job has refused or undone the request, or nil.
+func (w *editWaiter) refusal(job storedJob) *plan.Refusal {
+	if outcome := job.plan.OutcomeOf(w.request.ID); outcome != nil {
+		return outcome.Refusal
+	}
+	return nil
+}
+
+// progress says what the statement is waiting for, or returns "".
+func (w *editWaiter) progress(job storedJob) string {
+	if !w.isSettled(job) {
+		return "it has not applied the statement yet"
+	}
+	if w.refusal(job) != nil {
+		return ""
+	}
+	for _, view := range w.awaited(job) {
+		if progress := clientview.Progress(job.manifest, job.plan, view); progress != "" {
+			return fmt.Sprintf("it is building %s (%s)", view, progress)
+		}
+	}
+	return ""
+}
+
+// awaited returns the views that must be built. The job may have applied the request to another script than the
+// session has, so its statements count too.
+func (w *editWaiter) awaited(job storedJob) []string {
+	views := slices.Clone(w.change.Awaited)
+	for _, s := range job.plan.Script {
+		if s.IsFromClient() && s.Client.Request == w.request.ID && s.Comment.Relation == "" {
+			views = append(views, s.Client.View)
+		}
+	}
+	slices.Sort(views)
+	return slices.Compact(views)
+}
+
+// conclude returns the result of a request that is settled, and whose builds have ended.
+func (w *editWaiter) conclude(job storedJob) error {
+	if w.request.ID != "" && job.plan.OutcomeOf(w.request.ID) == nil {
+		return problem(sqlstate.CompletionUnknown, "job %s no longer knows whether the statement has taken effect, "+
+			"because it was restored or changed many times since: look at its views with \\dm", w.edit.job)
+	}
+	if refusal := w.refusal(job); refusal != nil {
+		return w.edit.locate(refusal)
+	}
+	awaited := w.awaited(job)
+	for _, view := range awaited {
+		r := checkpoint.RecordOfView(job.manifest, view)
+		if r == nil {
+			w.warn(fmt.Sprintf("view %s.%s has been dropped meanwhile", w.edit.job, view))
+		} else if r.Failure != nil && slices.Contains(w.change.Built, view) {
+			return problem(sqlstate.DataException, "view %s.%s has its new definition, but has failed: %s", w.edit.job,
+				view, checkpoint.FailureForReaders(job.manifest, r.Failure))
+		} else if built, err := job.commit.Find(view); err == nil && slices.Contains(w.change.Built, view) {
+			w.warnOfOmissions(w.edit.job, built.Name, built.Omitted)
+		}
+	}
+	isTouched := func(view string) bool { return slices.Contains(w.change.Touched, view) }
+	for _, r := range checkpoint.FailedResults(job.manifest) {
+		isNew := checkpoint.RecordOfView(w.before.manifest, r.Name).GetFailure() == nil
+		readsChange := slices.ContainsFunc(r.Failure.Views, isTouched)
+		if (isNew && readsChange) || slices.Contains(awaited, r.Name) {
+			reason, _, _ := strings.Cut(checkpoint.FailureForReaders(job.manifest, r.Failure), "\n")
+			w.warn(fmt.Sprintf("view %s.%s is set aside, and keeps its last rows: %s", w.edit.job, r.Name, reason))
+		}
+	}
+	for _, s := range w.change.Script {
+		isAttached := s.IsFromClient() && s.View == "" && slices.Contains(w.change.Built, s.Client.View)
+		if isAttached && !slices.ContainsFunc(job.plan.Script, func(now plan.Statement) bool { return now.Text == s.Text }) {
+			w.warn(fmt.Sprintf("this no longer fits the view, and is dropped: %s", s.Text))
+		}
+	}
+	return nil
+}
+
+// leaveToJob ends the statement, because nothing can be expected of the job for now. Like a read, it fails only
+// under max_staleness. Programs such as dbt show no warnings.
+func (w *editWaiter) leaveToJob(job storedJob, why string) error {
+	text := "the statement is stored, but not yet checked or applied. The job does that within 30 seconds if it is " +
+		"running, and otherwise at its next start: " + why
+	if w.isSettled(job) {
+		text = "the statement has taken effect, but its views are not built until the job runs again: " + why
+	}
+	if w.edit.needsJob {
+		return problem(sqlstate.WrongState, "%s", text)
+	}
+	w.warn(text)
+	return nil
+}
+
+// interrupted returns the error of a statement that stops waiting.
+func (w *editWaiter) interrupted(cause error, progress string) error {
+	state := sqlstate.QueryCanceled
+	if e, ok := errors.AsType[*parser.Error](cause); ok {
+		state = e.State
+	} else if !errors.Is(cause, context.Canceled) && !errors.Is(cause, context.DeadlineExceeded) {
+		state = sqlstate.SystemError
+	}
+	text := fmt.Sprintf("%s, but job %s carries it out all the same; %s", messageOf(cause), w.edit.job, progress)
+	return problem(state, "%s", strings.TrimSuffix(text, "; "))
+}
+
+// messageOf returns the text of an error without its position.
+func messageOf(err error) string {
+	if e, ok := errors.AsType[*parser.Error](err); ok {
+		return e.Message
+	}
+	if errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) {
+		return "the statement was canceled"
+	}
+	return err.Error()
+}

@@ -1,0 +1,425 @@
+package session
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/apache/arrow-go/v18/arrow/array"
+
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
+	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/operators/operator"
+	"github.com/sabot-stream/sabot/internal/parser"
+	"github.com/sabot-stream/sabot/internal/plan"
+	"github.com/sabot-stream/sabot/internal/sql/algebra"
+	"github.com/sabot-stream/sabot/internal/sql/binder"
+	"github.com/sabot-stream/sabot/internal/worker/inline"
+	"github.com/sabot-stream/sabot/view"
+)
+
+// LiveOutput is an Output that can take the result of SUBSCRIBE, which has no end.
+type LiveOutput interface {
+	Output
+	// Commit follows the rows of each checkpoint. The output must pass them on.
+	Commit() error
+	// Idle is called a few times a second while the subscription waits. The output must pass on
+	// any warnings. An error ends the subscription.
+	Idle() error
+}
+
+// outsideHistory is the SQLSTATE for changes that are not kept: object_not_in_prerequisite_state.
+const outsideHistory = sqlstate.WrongState
+
+// opCommit is the operation of the row that ends a checkpoint.
+const opCommit = "commit"
+
+// changeColumns returns the columns of a subscription to a query.
+func changeColumns(query []Column) []Column {
+	return append([]Column{{Name: "_checkpoint", Type: types.Int64}, {Name: connectors.OpColumn, Type: types.String}},
+		query...)
+}
+
+// subscription feeds the changes of one job's views into the flow of a query.
+//
+// The number of a checkpoint is the token for resuming, so the server keeps nothing for an absent
+// client, and any server can resume it. A gap in the history is an error, because the client then
+// has rows that the server cannot name. Each subscription has its own state.
+type subscription struct {
+	*execution
+	out LiveOutput
+
+	job      string
+	views    []*subscribedView
+	follower *view.Follower
+	flow     *inline.Flow
+	columns  []Column
+	changes  *bag // of the result since the last commit
+	isDirty  bool // the flow has taken a step since then
+	hasBegun bool // out has the columns
+}
+
+// subscribedView is an input of a subscription.
+type subscribedView struct {
+	*view.Materialized
+	sources []string // of the flow
+	// rows are those that the flow has taken, unless the view has a history. They are retracted
+	// before the view is read again.
+	rows *bag
+	// omissions are the warnings about missing rows that the client has got, and that still apply.
+	omissions []string
+}
+
+// subscribe sends the rows of a query, and then their changes, until ctx ends or an error occurs.
+func (x *execution) subscribe(ctx context.Context, n *parser.Subscribe, out Output) error {
+	live, ok := out.(LiveOutput)
+	if !ok {
+		return problem(sqlstate.Unsupported, "SUBSCRIBE has no end, so its rows cannot be fetched in parts: "+
+			"use COPY (SUBSCRIBE ...) TO STDOUT")
+	}
+	for attempt := 1; ; attempt++ {
+		s := &subscription{execution: x, out: live}
+		x.subscription, x.memory = s, x.db.budget()
+		clear(x.fetched)
+		x.failureChecks = nil
+		err := s.run(ctx, n)
+		switch {
+		case errors.Is(err, view.ErrNoHistory):
+			return problem(outsideHistory, "%v; subscribe without AFTER", err)
+		case !errors.Is(err, view.ErrStale):
+			return x.withoutHiddenViews(err)
+		case attempt == maxAttempts:
+			return problem(sqlstate.SerializationFailure, "job %s keeps deleting the commit that this statement "+
+				"is reading: run it again", s.job)
+		}
+	}
+}
+
+// table returns a view as an input of the query. Its source is empty, because the subscription
+// pushes all rows.
+func (s *subscription) table(job string, m *view.Materialized) (*algebra.Table, error) {
+	if s.job != "" && job != s.job {
+		return nil, s.checkFollowable("a second job")
+	}
+	s.job = job
+	source := func(name string) []plan.Spec {
+		i := slices.IndexFunc(s.views, func(v *subscribedView) bool { return v.Name == m.Name })
+		if i < 0 {
+			i, s.views = len(s.views), append(s.views, &subscribedView{Materialized: m})
+		}
+		s.views[i].sources = append(s.views[i].sources, name)
+		return []plan.Spec{algebra.SourceSpec(name, algebra.Records{Schema: m.Schema}, plan.SourceSpec{Retracts: true})}
+	}
+	return &algebra.Table{Name: m.Name, Schema: m.Schema, Rows: float64(max(1, m.Rows)), Source: source}, nil
+}
+
+// run returns view.ErrStale only before it has sent anything.
+func (s *subscription) run(ctx context.Context, n *parser.Subscribe) error {
+	defer s.close()
+	err := s.withinTimeout(ctx, func(ctx context.Context) error {
+		err := s.start(ctx, n)
+		if err == nil {
+			s.warnOfFailures() // their checks end with ctx
+		}
+		return err
+	})
+	if err != nil {
+		return err
+	}
+	poll, leave := s.db.polls.Join(s.db.cache, s.job)
+	defer leave()
+	defer s.follower.Close()
+	for {
+		var caughtUp bool
+		err := s.withinTimeout(ctx, func(ctx context.Context) (err error) {
+			caughtUp, err = s.advance(ctx)
+			return err
+		})
+		// A view may be unreadable for a while, as may the bucket.
+		for caughtUp || (base.KindOf(err) == base.Retry && !errors.Is(err, view.ErrStale)) {
+			if err := s.out.Idle(); err != nil {
+				return err
+			}
+			var newest *view.View
+			if newest, err = poll.Next(ctx); err == nil {
+				s.follower.MoveTo(newest)
+			}
+			caughtUp = false
+		}
+		if err != nil {
+			return err
+		}
+	}
+}
+
+// withinTimeout applies the time limit of a statement to one part of the work.
+func (s *subscription) withinTimeout(ctx context.Context, work func(context.Context) error) error {
+	ctx, cancel := withTimeout(ctx, s.db.opt.Timeout, s.Settings.Timeout())
+	defer cancel()
+	return work(ctx)
+}
+
+func (s *subscription) close() {
+	if s.flow != nil {
+		_ = s.flow.Close() // its sources have no connections
+	}
+	s.jobs.Reset()
+}
+
+// start opens the flow and the follower.
+func (s *subscription) start(ctx context.Context, n *parser.Subscribe) error {
+	if err := s.openFlow(ctx, n.Query); err != nil {
+		return err
+	}
+	followed := make([]view.Followed, len(s.views))
+	for i, v := range s.views {
+		followed[i] = view.Followed{Name: v.Name, Columns: s.columnsInUse(v)}
+		if v.Building != "" && s.Warn != nil { // not with the first rows, which may be hours away
+			s.Warn(fmt.Sprintf("view %s.%s is still being built (%s), so the subscription waits for it", s.job, v.Name,
+				v.Building))
+		}
+		if v.History() == 0 {
+			v.rows = s.newBag(arrow.NewSchema(followed[i].Columns, nil))
+		}
+	}
+	if n.After != nil {
+		if err := s.resume(ctx, *n.After, followed); err != nil {
+			return err
+		}
+	}
+	s.follower = view.NewFollower(s.jobs.Opened(s.job), followed, batchRows)
+	return nil
+}
+
+func (s *subscription) openFlow(ctx context.Context, q *parser.Query) error {
+	var b *binder.Binder
+	var query binder.Relation
+	err := s.locked(ctx, func() (err error) {
+		b = s.snapshot(ctx).binderFor(binder.Env{Parameters: s.Parameters, Zone: s.timeZone(), LiteralZone: s.Zone})
+		query, err = b.Query(q)
+		return err
+	})
+	switch {
+	case err != nil:
+		return err
+	case b.ReadsClock: // the result would also change between checkpoints
+		return s.checkFollowable("the clock")
+	case s.job == "":
+		return s.checkFollowable("only constants")
+	}
+	sink := newResultSink(b, query.Columns())
+	s.columns, s.changes = changeColumns(columnsOf(b, query)), s.newBag(sink.schema)
+	sink.write = func(rows arrow.RecordBatch, signs []int8) error { return s.changes.add(rows, signs) }
+	s.flow, err = s.open(ctx, b, query, sink, false)
+	if err != nil {
+		return err
+	}
+	return s.flow.Load(ctx)
+}
+
+func (s *subscription) newBag(schema *arrow.Schema) *bag {
+	b := newBag(schema)
+	b.memory = s.memory
+	return b
+}
+
+// empty replaces a bag with an empty one.
+func (s *subscription) empty(b **bag) error {
+	old := *b
+	*b = s.newBag(old.schema)
+	return s.memory.Resize(&old.held, 0)
+}
+
+func (s *subscription) columnsInUse(v *subscribedView) []arrow.Field {
+	return slices.DeleteFunc(v.Schema.Fields(), func(f arrow.Field) bool {
+		return !slices.ContainsFunc(v.sources, func(source string) bool {
+			return s.flow.Graph.Nodes[s.flow.Graph.Plan.Node(source).ID].Out.Columns.HasField(f.Name)
+		})
+	})
+}
+
+// resume brings the flow to a checkpoint whose result the client has, and sets the cursors after
+// it.
+func (s *subscription) resume(ctx context.Context, checkpoint uint64, followed []view.Followed) error {
+	hasState := len(s.flow.Graph.Stages) > 1
+	for i, v := range s.views {
+		past, cursor, err := v.AtCheckpoint(checkpoint)
+		followed[i].From = cursor
+		if err == nil && (hasState || v.rows != nil) {
+			err = s.load(ctx, v, past, followed[i].Columns)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	if err := errors.Join(s.flow.Flush(ctx), s.empty(&s.changes)); err != nil {
+		return err
+	}
+	if err := s.begin(); err != nil {
+		return err
+	}
+	return s.out.Commit()
+}
+
+func (s *subscription) load(ctx context.Context, v *subscribedView, past *view.Past, columns []arrow.Field) error {
+	var held int64
+	hold := func(bytes int64) error { return s.memory.Resize(&held, bytes) }
+	for rows, err := range past.Scan(ctx, hold, operator.RowType{Columns: arrow.NewSchema(columns, nil)}.Names()...) {
+		if err == nil {
+			err = s.take(ctx, v, rows, nil)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return hold(0)
+}
+
+// advance sends the changes of the next checkpoint, unless the follower has caught up.
+func (s *subscription) advance(ctx context.Context) (caughtUp bool, _ error) {
+	for {
+		step, err := s.follower.Next(ctx)
+		if change, ok := errors.AsType[*connectors.ChangeError](err); ok {
+			return false, problem(outsideHistory, "%v: subscribe again, without AFTER", change)
+		}
+		if err == nil && step != nil {
+			s.isDirty, err = true, s.apply(ctx, step)
+		}
+		if err != nil {
+			return false, err
+		}
+		checkpoint, isWhole := s.follower.Whole()
+		if isWhole {
+			s.reportOmissions()
+		}
+		if isWhole && (s.isDirty || !s.hasBegun) {
+			return false, s.commit(ctx, checkpoint)
+		}
+		if step == nil {
+			return true, nil
+		}
+	}
+}
+
+// reportOmissions tells the client when the views begin or cease to lack rows. The warning precedes
+// the changes of its checkpoint. There may be none, as when a new row fails.
+func (s *subscription) reportOmissions() {
+	if s.Warn == nil {
+		return
+	}
+	for i, v := range s.views {
+		omissions := s.describeOmissions(s.job, v.Name, s.follower.Omitted(i))
+		if slices.Equal(omissions, v.omissions) {
+			continue
+		}
+		v.omissions = omissions
+		for _, message := range omissions {
+			s.Warn(message)
+		}
+		if omissions == nil {
+			s.Warn(fmt.Sprintf("view %s.%s has all of its rows again", s.job, v.Name))
+		}
+	}
+}
+
+func (s *subscription) apply(ctx context.Context, step *view.Step) error {
+	v := s.views[step.View]
+	switch {
+	case step.Rows != nil:
+		return s.take(ctx, v, step.Rows, step.Signs)
+	case step.Gap == view.NoGap:
+		return nil
+	case v.rows == nil && !s.hasBegun:
+		return view.ErrStale
+	case v.rows == nil:
+		return problem(outsideHistory, "view %s %v: subscribe again, without AFTER", v.QualifiedName(), step.Gap)
+	}
+	for rows := range v.rows.batches() {
+		if err := s.push(ctx, v, rows, slices.Repeat([]int8{-1}, int(rows.NumRows()))); err != nil {
+			return err
+		}
+	}
+	return s.empty(&v.rows)
+}
+
+// take passes changes of a view to the flow, and records them if they may have to be retracted.
+func (s *subscription) take(ctx context.Context, v *subscribedView, rows arrow.RecordBatch, signs []int8) error {
+	s.RowsRead.Add(rows.NumRows())
+	if v.rows != nil {
+		if err := v.rows.add(rows, signs); err != nil {
+			return err
+		}
+	}
+	return s.push(ctx, v, rows, signs)
+}
+
+func (s *subscription) push(ctx context.Context, v *subscribedView, rows arrow.RecordBatch, signs []int8) error {
+	for _, source := range v.sources {
+		if err := s.flow.Push(ctx, source, rows, slices.Clone(signs)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (s *subscription) begin() error {
+	s.hasBegun = true
+	s.warnOfFailures()
+	for i := 0; s.Warn != nil && i < len(s.warnings); i++ {
+		s.Warn(s.warnings[i])
+	}
+	return s.out.Begin(s.columns)
+}
+
+// commit sends the net changes of the result, and the row that ends their checkpoint. newest is the
+// last checkpoint with these rows.
+func (s *subscription) commit(ctx context.Context, newest uint64) error {
+	err, checkpoint := s.flow.Flush(ctx), newest
+	if s.hasBegun { // all subscribers get a change under the checkpoint that has made it
+		checkpoint = 0
+		for i := range s.views {
+			checkpoint = max(checkpoint, s.follower.Cursor(i).Checkpoint)
+		}
+	} else if err == nil {
+		err = s.begin()
+	}
+	if err != nil {
+		return err
+	}
+	for rows, sign := range s.changes.signed(true) {
+		op := connectors.OpInsert
+		if sign < 0 {
+			op = connectors.OpDelete
+		}
+		if err := s.send(checkpoint, op, rows); err != nil {
+			return err
+		}
+	}
+	nulls := newRecordBuilder(s.changes.schema)
+	for c := range s.changes.schema.NumFields() {
+		nulls.AppendNull(c)
+	}
+	nulls.rows, s.isDirty = 1, false
+	if err := errors.Join(s.send(checkpoint, opCommit, nulls.record()), s.empty(&s.changes)); err != nil {
+		return err
+	}
+	return s.out.Commit()
+}
+
+func (s *subscription) send(checkpoint uint64, op string, rows arrow.RecordBatch) error {
+	var fields []arrow.Field
+	for _, c := range changeColumns(nil) {
+		fields = append(fields, arrow.Field{Name: c.Name, Type: c.Type})
+	}
+	prefix := newRecordBuilder(arrow.NewSchema(fields, nil))
+	for range rows.NumRows() {
+		prefix.AppendInt(0, int64(checkpoint))
+		prefix.AppendString(1, op)
+	}
+	schema := arrow.NewSchema(append(fields, rows.Schema().Fields()...), nil)
+	return s.out.Rows(array.NewRecordBatch(schema, append(prefix.Build(), rows.Columns()...), rows.NumRows()))
+}

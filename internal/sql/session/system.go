@@ -1,0 +1,185 @@
+package session
+
+import (
+	"context"
+	"strings"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
+	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/internal/expr/kernel"
+	"github.com/sabot-stream/sabot/internal/parser"
+	"github.com/sabot-stream/sabot/internal/plan"
+	"github.com/sabot-stream/sabot/internal/sql/algebra"
+	"github.com/sabot-stream/sabot/internal/sql/binder"
+	"github.com/sabot-stream/sabot/internal/sql/pgcatalog"
+)
+
+// system returns the statement's copy of pg_catalog.
+func (s *snapshot) system() *pgcatalog.Catalog {
+	if s.pgCatalog == nil {
+		s.pgCatalog = &pgcatalog.Catalog{User: s.User, Database: s.Database, Settings: s.Settings,
+			ProcessID: s.ProcessID, Started: s.db.opened, Statement: s.Source, Names: s.namesTable, Kept: s.Kept,
+			Now: s.now, List: func() ([]pgcatalog.Relation, error) { return s.list(s.ctx) }}
+	}
+	return s.pgCatalog
+}
+
+func (s *snapshot) namesTable(table string) (found bool) {
+	_ = parser.Walk(s.Tree, func(node parser.Statement, _ int) error { // the visitor never fails
+		if ref, ok := node.(*parser.TableRef); ok && ref.Name[len(ref.Name)-1].Normalized() == table {
+			found = true
+		}
+		return nil
+	})
+	return found
+}
+
+// SystemFunction implements binder.SystemCatalog.
+func (s *snapshot) SystemFunction(name string) binder.SystemFunction {
+	if f, ok := effects[name]; ok { // effectsOf has replaced the supported calls
+		return refusing("%s is not supported in this place or with these arguments: run SELECT %[1]s(%s) by itself",
+			name, strings.Join(f.parameters, ", "))
+	}
+	switch name {
+	case "pg_sleep_for", "pg_sleep_until":
+		return refusing("%s is not supported: use pg_sleep(seconds)", name)
+	case "current_time":
+		return refusing("current_time is not supported: use localtime or now()")
+	case "pg_column_size":
+		return refusing("pg_column_size is not supported, since values are not stored as in Postgres: " +
+			"use octet_length(value::text) or pg_relation_size")
+	case "pg_export_snapshot":
+		return s.exportSnapshot
+	}
+	return s.system().Function(name)
+}
+
+func refusing(format string, args ...any) binder.SystemFunction {
+	return func([]plan.Expr, []arrow.DataType) (plan.Expr, error) {
+		return plan.Expr{}, problem(sqlstate.Unsupported, format, args...)
+	}
+}
+
+// ReturnsSet implements binder.SystemCatalog.
+func (*snapshot) ReturnsSet(name string) bool { return pgcatalog.ReturnsSet(name) }
+
+// systemTable returns a table of pg_catalog or information_schema, if the name is one.
+func (s *snapshot) systemTable(name []parser.Ident) (entry binder.Entry, found bool, err error) {
+	schema, table := "pg_catalog", name[len(name)-1].Normalized()
+	if len(name) > 1 {
+		schema = name[len(name)-2].Normalized()
+	}
+	if !pgcatalog.Has(schema, table) {
+		if len(name) > 1 && (schema == "pg_catalog" || schema == "information_schema") {
+			return entry, true, problem(sqlstate.UndefinedTable, "there is no table or view %s.%s", schema, table)
+		}
+		return entry, false, nil
+	}
+	if v, ok := s.Tree.(*parser.CreateView); ok && v.Materialized {
+		return entry, true, problem(sqlstate.Unsupported, "a materialized view cannot read the system table %s", table)
+	}
+	if err := s.checkFollowable("the system table " + table); err != nil {
+		return entry, true, err
+	}
+	rows, systemColumns, err := s.system().Table(table)
+	if err == nil {
+		entry.SystemColumns = systemColumns
+		entry.Table = algebra.Constant(algebra.Records{Schema: rows.Schema(), Batches: []arrow.RecordBatch{rows}})
+		entry.Table.Name, entry.Table.Rows = table, max(1, entry.Table.Rows)
+	}
+	return entry, true, err
+}
+
+// list describes all relations. The caller holds the lock.
+func (x *execution) list(ctx context.Context) (all []pgcatalog.Relation, err error) {
+	for _, r := range x.visibleRelations() {
+		d := r.describe()
+		d.Temporary = r.scope != &x.db.shared
+		d.Writable = r.table != nil && x.grants == nil && x.checkOwner(r) == nil
+		if len(r.files) > 0 && !x.access.isOwner() { // a URL may have a password
+			d.Query, _ = withoutCredentials(d.Query) // it is empty after an error
+		}
+		all = append(all, d)
+	}
+	views, err := x.listJobViews(ctx)
+	all = append(all, views...)
+	for i, r := range all {
+		if r.Kind == "materialized view" {
+			all[i].Query = x.visibleDefinition(r.Schema, r.Query)
+		}
+	}
+	return all, err
+}
+
+func (r *relation) describe() pgcatalog.Relation {
+	d := pgcatalog.Relation{Schema: "public", Name: r.name, Kind: r.kind(), Columns: r.schema, Comments: r.comments}
+	switch t := r.table; {
+	case r.view != nil:
+		d.Query = r.view.Query.In(r.view.Source)
+	case r.materialized != nil:
+		d.Query, d.Bytes = r.materialized.query, new(r.materialized.rows.bytes)
+		d.Rows = int64(r.materialized.rows.count())
+	case t != nil:
+		d.Key, d.NotNull, d.Bytes = t.key, t.notNull, new(int64)
+		for _, name := range t.declared {
+			d.Lengths = append(d.Lengths, name.Length())
+		}
+		for _, chunk := range t.chunks {
+			*d.Bytes += batch.Bytes(chunk.Columns())
+			d.Rows += chunk.NumRows()
+		}
+		d.Defaults = make([]string, len(t.defaults))
+		for c, value := range t.defaults {
+			if value != nil {
+				d.Defaults[c] = value.Pos().In(t.source)
+			}
+			l, ok := value.(*parser.Literal)
+			if ok && l.Kind == parser.StringLiteral && types.IsText(t.schema.Field(c).Type) {
+				d.Defaults[c] += "::" + TypeName(kernel.LiteralType(t.schema.Field(c).Type)) // as Postgres prints it
+			}
+		}
+	}
+	return d
+}
+
+// dropDatabaseNames shortens each database.schema.table, as dbt writes it, to schema.table.
+func (x *execution) dropDatabaseNames() error {
+	if strings.Count(x.Tree.Pos().In(x.Source), ".") < 2 { // spares most lookups the walk
+		return nil
+	}
+	return parser.Walk(x.Tree, func(node parser.Statement, _ int) error {
+		ref, ok := node.(*parser.TableRef)
+		if !ok || len(ref.Name) != 3 {
+			return nil
+		}
+		if name := ref.Name[0].Normalized(); name != x.Database {
+			return x.errorAt(ref, sqlstate.Unsupported, "the database of this session is %q, not %q: omit its name",
+				x.Database, name)
+		}
+		ref.Name = ref.Name[1:]
+		return nil
+	})
+}
+
+// pinSchemas adds its schema to each name that the statement has found along the search path, so
+// that a view means the same in every session.
+func (x *execution) pinSchemas(q *parser.Query) {
+	_ = parser.Walk(q, func(node parser.Statement, _ int) error {
+		if ref, ok := node.(*parser.TableRef); ok && len(ref.Name) == 1 && x.schemas[&ref.Name[0]] != "" {
+			schema := plan.Identifier{Name: x.schemas[&ref.Name[0]], Quoted: true}
+			ref.Name = []parser.Ident{{Span: ref.Name[0].Span, Identifier: schema}, ref.Name[0]}
+		}
+		return nil
+	})
+}
+
+// foundIn records the schema of a name for pinSchemas.
+func (x *execution) foundIn(schema string, name []parser.Ident) {
+	if x.schemas == nil {
+		x.schemas = map[*parser.Ident]string{}
+	}
+	x.schemas[&name[0]] = schema
+}
