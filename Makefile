@@ -67,8 +67,8 @@ TEST = $(GO) test -vet=off
 OVERLAP = -p $(JOBS) -parallel $(JOBS)
 CORES = $(shell getconf _NPROCESSORS_ONLN)
 JOBS = $(shell expr $(CORES) + 2)
-SLOWEST = ./test/sqljobs ./test/clusters
-SLOWEST_INTEGRATION = ./test/systems ./connectors/postgres ./test ./test/clusters ./connectors/mysql
+SLOWEST = ./test/sql/jobs ./test/engine/clusters
+SLOWEST_INTEGRATION = ./test/systems ./connectors/postgres ./test/programs ./test/engine/clusters ./connectors/mysql
 SLOWEST_RACE = ./objstate ./objstate/segment
 SELECT = $(GO) run ./internal/testutil/selecttests
 
@@ -79,7 +79,7 @@ test: ## run the unit tier, which needs only Go
 	@echo "the programs, the examples in the docs and long random histories. CONTRIBUTING.md describes all tiers."
 
 test-work: ## compare the work of fixed jobs with its recorded counts; ARGS=-update records them
-	SABOT_TIER=full $(TEST) ./test/work $(ARGS)
+	SABOT_TIER=full $(TEST) ./test/engine/work $(ARGS)
 
 RACE_PACKAGES = ^\./(objstate|objstore|internal/(storage|coord|control|worker|node))(/|$$)
 
@@ -104,7 +104,7 @@ test-all: full-tools
 	$(TEST) -p 1 -timeout 2h ./...
 	SABOT_POSTGRES=$(POSTGRES18) $(TEST) -timeout 1h ./connectors/postgres
 	cd deploy && PATH="$$PATH:$(CURDIR)/.tools/conda/helm/bin" $(TEST) -timeout 20m ./...
-	cd test/page && $(TEST) ./...
+	cd test/web/page && $(TEST) ./...
 	cd bench/pebble && $(GO) vet .
 	$(MAKE) page-libraries && git diff --exit-code --stat internal/web/assets/vendor
 	promtool test rules deploy/monitoring/alerts_test.yaml
@@ -173,10 +173,10 @@ lint: ## run gofmt, the rules for conditions, go vet and staticcheck
 	$(GO) run ./internal/testutil/stylecheck .
 	$(GO) vet ./...
 	cd deploy && $(GO) vet ./...
-	cd test/page && $(GO) vet ./...
+	cd test/web/page && $(GO) vet ./...
 	$(STATICCHECK) ./...
 	cd deploy && $(STATICCHECK) ./...
-	cd test/page && $(STATICCHECK) ./...
+	cd test/web/page && $(STATICCHECK) ./...
 
 vulncheck: ## report known vulnerabilities in the code that Sabot calls; needs access to vuln.go.dev
 	$(GO) run golang.org/x/vuln/cmd/govulncheck@v1.11.0 ./...
@@ -188,7 +188,7 @@ build: ## build static binaries in bin/
 	$(GO) build -o bin/ ./cmd/... ./examples/... ./bench/cmd/sabot-bench
 
 reference: ## generate docs/reference from the code
-	$(TEST) ./test/reference ./cmd/sabot -run TestReferenceIsCurrent -update
+	$(TEST) ./test/docs/reference ./cmd/sabot -run TestReferenceIsCurrent -update
 
 docs: .tools/mkdocs/installed ## build the documentation as a searchable site in bin/docs, and check its links; needs Python
 	@NO_MKDOCS_2_WARNING=1 .tools/mkdocs/bin/python -B -m mkdocs build --strict -f docs/.site/mkdocs.yml
@@ -273,7 +273,7 @@ bench-page: ## update the tables and charts of docs/PERFORMANCE.md from bench/re
 bench-programs: bin/flink bin/bench-dbsp .tools/flights-3m.parquet duckdb tpch minio ## build and install what bench-report runs
 	$(GO) build -o bin/ ./cmd/sabot ./bench/cmd/sabot-bench ./examples/flights ./examples/routes ./examples/nexmark
 	$(GO) build -o bin/bench-flink ./bench/flink
-	$(GO) test -vet=off -c -o bin/bench-fanout ./test/fanout
+	$(GO) test -vet=off -c -o bin/bench-fanout ./test/engine/fanout
 	cd bench/pebble && $(GO) build -o ../../bin/bench-pebble .
 
 .tools/flights-3m.parquet:

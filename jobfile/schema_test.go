@@ -176,7 +176,7 @@ func TestSchemaHasTheKeysOfTheParser(t *testing.T) {
 			d.Properties = d.AnyOf[0].Properties
 		}
 		if diff := cmp.Diff(want, slices.Sorted(maps.Keys(d.Properties))); diff != "" {
-			t.Errorf("keys of %s: edit test/reference/testdata/structure.yaml, and run make reference "+
+			t.Errorf("keys of %s: edit test/docs/reference/testdata/structure.yaml, and run make reference "+
 				"(-parser +schema):\n%s", name, diff)
 		}
 	}

@@ -10,7 +10,7 @@ import (
 
 	"github.com/sabot-stream/sabot/connectors/mysql"
 	"github.com/sabot-stream/sabot/internal/testutil/mysqltest"
-	"github.com/sabot-stream/sabot/test/captured"
+	"github.com/sabot-stream/sabot/test/systems/captured"
 )
 
 // history is a schema, and statements whose effects the log has only in part.

@@ -22,8 +22,8 @@ import (
 	"github.com/sabot-stream/sabot/internal/testutil/servertest"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/run"
-	"github.com/sabot-stream/sabot/test/captured"
-	"github.com/sabot-stream/sabot/test/plans"
+	"github.com/sabot-stream/sabot/test/engine/plans"
+	"github.com/sabot-stream/sabot/test/systems/captured"
 )
 
 var capturedPlans = flag.Int("captured-plans", 8, "number of random plans over PostgreSQL tables")

@@ -9,18 +9,18 @@ var integrationOnly = []string{
 	"bench/...", "cmd/...", "internal/cli/...", "internal/web", "lambda/...", "localstack/...", "terraform",
 	"examples/comingfrom", "examples/connectors", "examples/flights", "examples/lakehouse", "examples/live",
 	"examples/nexmark/...", "examples/orders", "examples/routes",
-	"test", "test/docs/...", "test/fanout", "test/reference", "test/rollout", "test/web",
+	"test/programs", "test/docs/...", "test/engine/fanout", "test/engine/rollout", "test/web",
 
 	// All connectors but the one for files, with their formats, and the buckets of other clouds.
 	"connectors/all", "connectors/callback", "connectors/channel", "connectors/conntest", "connectors/datagen",
 	"connectors/http", "connectors/iceberg/...", "connectors/internal/messaging", "connectors/internal/mirroring",
 	"connectors/jobview", "connectors/kafka", "connectors/kinesis", "connectors/mysql/...", "connectors/nexmark",
-	"connectors/postgres", "connectors/python", "connectors/tick", "test/mirrors", "test/systems",
+	"connectors/postgres", "connectors/python", "connectors/tick", "test/systems/mirrors", "test/systems",
 	"formats/internal/schemas", "formats/jsonschema", "formats/protobuf", "formats/registry/...",
 	"internal/base/nosubstrait", "objstore/azure", "objstore/gcs", "run/tracing",
 
 	// Job files, the test tools for users, and queries from outside a job.
-	"jobfile", "sabottest", "sqljob/jobtest", "internal/sql/server", "test/sqlqueries",
+	"jobfile", "sabottest", "sqljob/jobtest", "internal/sql/server", "test/sql/queries",
 
 	// The rules for the repository, which run beside lint.
 	"test/repo",

@@ -1,0 +1,202 @@
+package programs
+
+import (
+	"bytes"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
+)
+
+// boundedJob is a job whose state or output is several times its memory limit.
+type boundedJob struct {
+	name, operator, sink string
+	rows, keys           int
+	want                 int    // rows of the result
+	suffix               string // of each of them
+	tooLarge             bool   // a single key cannot fit
+}
+
+// A process stays within 1.5 times its limit. If it cannot, it says why, and resumes with a higher one.
+func TestMemoryBound(t *testing.T) {
+	tier.Full(t)
+	const limit, million = 128, 1_000_000
+	const keyed, day, changes = "from: s, key_by: k, ", "window: {tumbling: 24h}, ", ", changes: true"
+	const count, distinct = "aggregate: {n: count()}", "aggregate: {n: count(distinct v)}"
+	for _, j := range []boundedJob{
+		{"join", "join: {a: s, b: s}, on: k, select: {x: a.v, y: b.v}", "", 1500, 1, 1500 * 1500, "", false},
+		{"windows", keyed + day + count, "", million, million, million, ",1", false},
+		{"sessions", keyed + "window: {session: 24h}, " + count, "", million, million / 2, million / 2, ",2", false},
+		{"timers", keyed + "window: {count: 5}, " + count, "", million, million, million, ",1", false},
+		{"final", keyed + count, ", final: true", million / 2, million / 2, million / 2, ",1", false},
+		{"append-only over", keyed + "over: {rows: 1}, " + count, "", million, million / 2, million / 2, ",2", false},
+		{"over", keyed + "over: {rows: 1, changelog: true}, " + count, changes, 800_000, 10, 800_000 - 10, ",2", false},
+		{"waiting rows of one key", keyed + "over: {rows: 1}, " + count, "", million, 1, million - 1, ",2", false},
+		{"interval join of one key", "join: {a: s, b: s}, on: k, within: 1ms, select: {x: a.v, y: b.v}", "",
+			million, 1, 3*million - 2, "", false},
+		{"distinct", keyed + distinct, changes, million, 1, 1, ",1000000", false},
+		{"distinct in a window", keyed + day + distinct, "", million, 1, 1, ",1000000", false},
+		{"distinct in a session", keyed + "window: {session: 24h}, " + distinct, "", million, 1, 1, ",1000000", false},
+		{"distinct in a count window", keyed + "window: {count: 2000000}, " + distinct, "", million, 1, 1, ",1000000", true},
+		{"percentile in a window", keyed + day + "aggregate: {p: 'percentile_disc(v, 0.5)'}", "",
+			million, 1, 1, "0499999", false},
+	} {
+		t.Run(j.name, func(t *testing.T) {
+			dir := j.write(t)
+			command := func(mib int) *exec.Cmd {
+				cmd := exec.CommandContext(t.Context(), filepath.Join(bin, "sabot"),
+					"run", "job.yaml", "--lanes", "2", "--memory", fmt.Sprint(mib, "MiB"))
+				cmd.Dir = dir
+				return cmd
+			}
+			peak, err := measure(t, command(limit))
+			t.Logf("%d MiB", peak)
+			if peak > limit*3/2 {
+				t.Errorf("the process took %d MiB with --memory %dMiB", peak, limit)
+			}
+			if j.tooLarge {
+				if s := fmt.Sprint(err); !strings.Contains(s, `operator "r"`) || !strings.Contains(s, "larger --memory") {
+					t.Fatalf("got %v, want an error that names the operator and the flag", err)
+				}
+				_, err = measure(t, command(16*limit))
+			}
+			if err != nil {
+				t.Fatal(err)
+			}
+			if got := j.count(t, dir); got != j.want {
+				t.Errorf("%d rows end in %q, want %d", got, j.suffix, j.want)
+			}
+		})
+	}
+}
+
+// A new view whose only key cannot fit fails alone.
+func TestMemoryOfOneKeyFailsOnlyItsView(t *testing.T) {
+	tier.Full(t)
+	dir := t.TempDir()
+	write := func(name, text string) {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	sabot := func(args ...string) string {
+		cmd := exec.CommandContext(t.Context(), filepath.Join(bin, "sabot"), args...)
+		cmd.Dir = dir
+		out, _ := cmd.CombinedOutput() // it has any error
+		return string(out)
+	}
+	var rows strings.Builder
+	for i := range 400_000 {
+		fmt.Fprintf(&rows, "1,%0400d\n", i)
+	}
+	write("1.csv", "k,v\n"+rows.String())
+	script := `create table s (k int, v text) with (connector = 'file', url = '*.csv', watch = '1s');
+		create materialized view counted as select count(*) n from s;`
+	write("j.sql", script)
+	sabot("run", "j.sql", "--until-idle")
+
+	write("2.csv", "k,v\n2,x\n")
+	write("j.sql", script+"create materialized view big as select length(string_agg(v, ',' order by v)) from s group by k")
+	out := sabot("run", "j.sql", "--until-idle", "--lanes", "2", "--memory", "128MiB")
+	if !strings.Contains(out, `The view "big" has failed, and the job continues without it: out of memory`) {
+		t.Fatalf("the run says %s", out)
+	}
+	if got := sabot("sql", "--bucket", ".sabot", "--csv", "-c", "table j.counted"); !strings.Contains(got, "400001") {
+		t.Errorf("the other view has %s", got)
+	}
+}
+
+// The bound also holds for a job with dozens of operators, none of which has much state.
+func TestMemoryBoundOfManyOperators(t *testing.T) {
+	tier.Full(t)
+	const limit, facts, keys, dimensions, views = 128, 14_000, 300, 5, 3
+	keyOf := func(fact, dimension int) int { return (fact*(2*dimension+7) + fact/keys) % keys }
+	dir, script := t.TempDir(), ""
+	table := func(name, columns string, rows int, members func(id int) string) {
+		var events []byte
+		for id := range rows {
+			events = fmt.Appendf(events, `{"op":"c","after":{"id":%d%s}}`+"\n", id, members(id))
+		}
+		if err := os.WriteFile(filepath.Join(dir, name+".jsonl"), events, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		script += fmt.Sprintf("create table %s (id bigint primary key%s) "+
+			"with (connector = 'file', url = '%[1]s.jsonl', debezium = true);\n", name, columns)
+	}
+	var columns, names, joins, sum string
+	for d := range dimensions {
+		table(fmt.Sprint("d", d), ", s text", keys, func(id int) string { return fmt.Sprintf(`,"s":"%d"`, id) })
+		columns += fmt.Sprintf(", k%d bigint", d)
+		names += fmt.Sprintf(", d%d.s s%[1]d", d)
+		joins += fmt.Sprintf(" join d%d on d%[1]d.id = f.k%[1]d", d)
+		sum += fmt.Sprintf(" + id * s%d::bigint", d)
+	}
+	want := 0
+	table("f", columns, facts, func(id int) (members string) {
+		for d := range dimensions {
+			members += fmt.Sprintf(`,"k%d":%d`, d, keyOf(id, d))
+			want += id * keyOf(id, d)
+		}
+		return members
+	})
+	for v := range views {
+		script += fmt.Sprintf("create materialized view v%d as select f.id, f.k0 + %[1]d n%s from f%s;\n", v, names, joins)
+	}
+	if err := os.WriteFile(filepath.Join(dir, "job.sql"), []byte(script), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	command := func(args ...string) *exec.Cmd {
+		cmd := exec.CommandContext(t.Context(), filepath.Join(bin, "sabot"), append(args, "--bucket", "bucket")...)
+		cmd.Dir = dir
+		return cmd
+	}
+	// Without shared indexes, each view is a delta join with its own operators.
+	run := command("run", "job.sql", "--lanes", "2", "--disable-rule", "shared-index", "--memory", fmt.Sprint(limit, "MiB"))
+	if peak := measured(t, run); peak > limit*3/2 {
+		t.Errorf("the process took %d MiB with --memory %dMiB", peak, limit)
+	}
+	for v := range views {
+		got, err := command("sql", "--csv", "-c", fmt.Sprintf("select count(*) n, sum(0%s) s from job.v%d", sum, v)).Output()
+		if want := fmt.Sprintf("n,s\n%d,%d\n", facts, want); err != nil || string(got) != want {
+			t.Errorf("view %d has %q, want %q: %v", v, got, want, err)
+		}
+	}
+}
+
+// write returns a folder with the job and its input.
+func (j boundedJob) write(t *testing.T) (dir string) {
+	dir, in := t.TempDir(), []byte("at,k,v\n")
+	for i := range j.rows {
+		in = fmt.Appendf(in, "%d,k%050d,v%0100d\n", i, i%j.keys, i)
+	}
+	job := fmt.Appendf(nil, `job: bounded
+sources: {s: {file: {url: in.csv}, event_time: {column: at, unit: ms, ordered: true}}}
+operators: {r: {%s}}
+sinks: {out: {from: r, file: {url: out, format: csv%s}}}`, j.operator, j.sink)
+	for name, b := range map[string][]byte{"in.csv": in, "job.yaml": job} {
+		if err := os.WriteFile(filepath.Join(dir, name), b, 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	return dir
+}
+
+// count returns the net number of published rows with the suffix.
+func (j boundedJob) count(t *testing.T, dir string) (n int) {
+	paths, _ := filepath.Glob(filepath.Join(dir, "out", "*.csv")) // the pattern is valid
+	for _, path := range paths {
+		b, err := os.ReadFile(path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		_, rows, _ := bytes.Cut(b, []byte("\n"))
+		for end, sign := range map[string]int{"\n": 1, ",insert\n": 1, ",delete\n": -1} {
+			n += sign * bytes.Count(rows, []byte(j.suffix+end))
+		}
+	}
+	return n
+}

@@ -1,0 +1,26 @@
+package jobs_test
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+)
+
+func TestATooDeepRecursionFailsOnlyItsView(t *testing.T) {
+	j := newTTLJob(t, `create materialized view total as select sum(v) from e;
+		create materialized view steps with (max_depth = 2) as with recursive r(i) as
+		(select v from e union all select i - 1 from r where i > 0) select count(*) from r`)
+	j.play(0, "a,1")
+	j.put(1, "b,9")
+	j.Expect("run --until-idle", 2, `"steps"`, "max_depth")
+	j.wantRows("table j.total", "10")
+	j.wantRows("select name from sabot_views where view_state = 'failed'", "steps")
+
+	j.Edit("max_depth = 2", "max_depth = 10")
+	first := filepath.Join(j.Dir, "e", "002.csv")
+	j.Check(os.Rename(first, first+".hidden"))
+	j.Expect("run --until-idle", 2, "--allow-state-loss")
+	j.Check(os.Rename(first+".hidden", first))
+	j.Expect("run --until-idle", 0)
+	j.wantRows("table j.steps", "12")
+}

@@ -1,0 +1,2 @@
+// Package jobs runs jobs that are written in SQL, edits them, and reads their views.
+package jobs

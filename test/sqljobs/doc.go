@@ -1,2 +1,0 @@
-// Package sqljobs runs jobs that are written in SQL, edits them, and reads their views.
-package sqljobs

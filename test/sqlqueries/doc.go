@@ -1,2 +1,0 @@
-// Package sqlqueries tests one-off queries of files, and of the views of jobs in a bucket.
-package sqlqueries

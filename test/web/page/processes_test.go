@@ -1,0 +1,166 @@
+package main
+
+import (
+	"bufio"
+	"errors"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/chromedp/chromedp"
+	"github.com/chromedp/chromedp/kb"
+)
+
+// Real processes serve the page of a job while it runs and, from the bucket alone, after it has stopped.
+func TestProcesses(t *testing.T) {
+	if browser == nil {
+		t.Fatal("there is no Chromium in PATH: install the package chromium")
+	}
+	bin, dir := build(t, "./cmd/sabot", "./examples/flights"), t.TempDir()
+	input, err := filepath.Abs("../../../testdata/flights.parquet")
+	if err != nil {
+		t.Fatal(err)
+	}
+	job := start(t, dir, filepath.Join(bin, "flights"), "--input", input, "--output", "out", "--bucket", "bucket", "--rate", "3000",
+		"--http", "127.0.0.1:0")
+	b := open(t, job.page, 1400, 900, false)
+	b.wait("Slow", "held to --rate", "catch up", "hourly", "1 worker")
+	b.picture("real")
+	b.do(chromedp.Navigate(job.page + "#/flights/state?table=hourly&scan=yes"))
+	b.wait("avg_delay", "rows at checkpoint")
+	b.do(chromedp.Navigate(job.page + "#/flights/actions"))
+	b.wait("Create a savepoint")
+	b.do(chromedp.SendKeys(chromedp.CSS("input[name=name]"), "monday"+kb.Enter))
+	b.wait("Control token")
+	b.do(chromedp.SendKeys(chromedp.CSS("dialog input"), "open sesame, please"+kb.Enter))
+	b.wait("✓ Create a savepoint", "monday")
+	b.picture("real-savepoint")
+	job.stop()
+	b.wait("No answer")
+
+	all := start(t, dir, filepath.Join(bin, "sabot"), "ui", "--bucket", "bucket", "--listen", "127.0.0.1:0", "--no-open")
+	b = open(t, all.page, 1400, 900, false)
+	b.wait("Stopped", "it resumes from checkpoint", "hourly")
+	b.do(chromedp.Navigate(all.page + "#/flights/state?table=hourly"))
+	b.wait("Look up")
+	b.do(chromedp.SendKeys(chromedp.CSS(".lookup input"), "ATL"+kb.Enter))
+	b.wait("1 row at checkpoint")
+	b.do(chromedp.Navigate(all.page + "#/flights/checkpoints"))
+	b.wait("monday", "Compare with now")
+	b.do(chromedp.Evaluate[chromedp.Void](`document.querySelector("td.links a").click()`))
+	b.wait(`savepoint "monday"`, "Back to now", "hourly")
+	b.picture("real-past")
+	all.stop()
+}
+
+const shopJob = `job: shop
+sources: {orders: {file: {url: in, watch: 100ms, columns: {item: string, cents: int64}}}}
+operators: {priced: {from: orders, filter: cents > 0, add: {euros: cents / 100}}}
+sinks: {out: {from: priced, file: {url: out, format: jsonl}}}
+`
+
+// The page shows a job's output, its dead letters, and the failure that they lead to.
+func TestFailures(t *testing.T) {
+	bin, dir := build(t, "./cmd/sabot"), t.TempDir()
+	put(t, dir, "job.yaml", shopJob)
+	put(t, dir, "in/a.csv", "item,cents\n<b>tea</b>,300\ncake,free\n")
+	job := start(t, dir, filepath.Join(bin, "sabot"), "run", "job.yaml", "--http", "127.0.0.1:0")
+	b := open(t, job.page, 1400, 900, false)
+	b.wait("Degraded", `"orders" rejected 1 record`, "priced")
+	if boxes := eval[int](b, `document.querySelectorAll("button.operator").length`); boxes != 3 {
+		t.Errorf("the graph has %d boxes, want one for each of the three operators", boxes)
+	}
+	b.do(chromedp.Navigate(job.page + "#/shop/output"))
+	b.wait("euros", "<b>tea</b>")
+	b.picture("real-output")
+	put(t, dir, "in/b.csv", "item,cents\n"+strings.Repeat("cake,free\n", 1000))
+	b.wait("No answer")
+
+	all := start(t, dir, filepath.Join(bin, "sabot"), "ui", "--listen", "127.0.0.1:0", "--no-open")
+	b = open(t, all.page, 1400, 900, false)
+	b.wait("Failed", `"free" is not a valid bigint`, "What to do")
+	b.picture("real-failed")
+	b.do(chromedp.Navigate(all.page + "#/shop/incidents"))
+	b.wait("The job failed", `"orders" rejected 1 record`)
+	b.picture("real-incidents")
+}
+
+// put writes a file atomically, because a job may be watching its folder.
+func put(t *testing.T, dir, name, text string) {
+	t.Helper()
+	tmp, path := filepath.Join(dir, "tmp"), filepath.Join(dir, name)
+	err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(tmp, []byte(text), 0o644))
+	if err = errors.Join(err, os.Rename(tmp, path)); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// build compiles programs, and returns their folder.
+func build(t *testing.T, programs ...string) string {
+	t.Helper()
+	bin := t.TempDir()
+	cmd := exec.Command("go", append([]string{"build", "-o", bin}, programs...)...)
+	cmd.Dir = "../../.."
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Fatalf("build the programs: %v\n%s", err, out)
+	}
+	return bin
+}
+
+// process is a program that serves a page.
+type process struct {
+	t    *testing.T
+	cmd  *exec.Cmd
+	page string
+}
+
+var address = regexp.MustCompile(`http://[^ ]+/`)
+
+// start starts a program and waits until it says where its page is.
+func start(t *testing.T, dir, path string, args ...string) *process {
+	t.Helper()
+	p := &process{t: t, cmd: exec.Command(path, args...)}
+	p.cmd.Dir, p.cmd.Env = dir, append(os.Environ(), "SABOT_TOKEN=open sesame, please")
+	r, w, err := os.Pipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	p.cmd.Stdout, p.cmd.Stderr = w, w
+	err = p.cmd.Start()
+	w.Close() // so that reading ends with the process
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(p.stop)
+	said := strings.Builder{}
+	lines := bufio.NewScanner(r)
+	for p.page == "" && lines.Scan() {
+		p.page = address.FindString(lines.Text())
+		said.WriteString(lines.Text() + "\n")
+	}
+	if p.page == "" {
+		t.Fatalf("%s did not say where its page is:\n%s", filepath.Base(path), said.String())
+	}
+	go func() {
+		defer r.Close()
+		_, _ = io.Copy(io.Discard, r) // until the process ends
+	}()
+	return p
+}
+
+// stop interrupts the process as Ctrl-C does, and waits for it.
+func (p *process) stop() {
+	if p.cmd.ProcessState != nil {
+		return
+	}
+	_ = p.cmd.Process.Signal(syscall.SIGINT)
+	kill := time.AfterFunc(20*time.Second, func() { _ = p.cmd.Process.Kill() })
+	defer kill.Stop()
+	_ = p.cmd.Wait() // an interrupt is an error for some programs
+}
