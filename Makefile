@@ -105,7 +105,7 @@ test-all: full-tools
 	SABOT_POSTGRES=$(POSTGRES18) $(TEST) -timeout 1h ./connectors/postgres
 	cd deploy && PATH="$$PATH:$(CURDIR)/.tools/conda/helm/bin" $(TEST) -timeout 20m ./...
 	cd test/web/page && $(TEST) ./...
-	cd bench/pebble && $(GO) vet .
+	cd bench/peers/pebble && $(GO) vet .
 	$(MAKE) page-libraries && git diff --exit-code --stat internal/web/assets/vendor
 	promtool test rules deploy/monitoring/alerts_test.yaml
 
@@ -247,13 +247,13 @@ bin/base/%:
 		$(GO) build -C "$$tree" -o $(CURDIR)/$@ ./bench/cmd/sabot-bench
 
 bench-pebble: ## compare state access with Pebble: make bench-pebble ARGS="--quick --only read"
-	cd bench/pebble && $(GO) run . $(ARGS)
+	cd bench/peers/pebble && $(GO) run . $(ARGS)
 
 bench-dbsp: bin/bench-dbsp build ## compare with Feldera's DBSP: make bench-dbsp ARGS="--only top"; needs Rust 1.95
 	bin/sabot-bench dbsp $(ARGS)
 
 bench-python: .tools/bytewax/installed build ## compare a process function in Python with Bytewax; needs Linux and Python
-	.tools/bytewax/bin/python bench/python/compare.py bin/sabot $(ARGS)
+	.tools/bytewax/bin/python bench/peers/python/compare.py bin/sabot $(ARGS)
 
 .tools/bytewax/installed:
 	python3 -m venv $(@D)
@@ -261,7 +261,7 @@ bench-python: .tools/bytewax/installed build ## compare a process function in Py
 	@touch $@
 
 bench-flink: bin/flink ## compare with Apache Flink: make bench-flink QUERIES=flights,q4 EVENTS=5M; needs Java 17 and Maven
-	$(GO) run ./bench/flink $(if $(QUERIES),-queries $(QUERIES)) $(if $(EVENTS),-events $(EVENTS)) $(ARGS)
+	$(GO) run ./bench/peers/flink $(if $(QUERIES),-queries $(QUERIES)) $(if $(EVENTS),-events $(EVENTS)) $(ARGS)
 
 bench-report: bench-programs ## measure the figures of docs/PERFORMANCE.md (45 minutes): make bench-report ONLY=flink,tpch
 	$(GO) run ./bench/cmd/report measure -only "$(ONLY)" $(ARGS)
@@ -272,9 +272,9 @@ bench-page: ## update the tables and charts of docs/PERFORMANCE.md from bench/re
 
 bench-programs: bin/flink bin/bench-dbsp .tools/flights-3m.parquet duckdb tpch minio ## build and install what bench-report runs
 	$(GO) build -o bin/ ./cmd/sabot ./bench/cmd/sabot-bench ./examples/flights ./examples/routes ./examples/nexmark
-	$(GO) build -o bin/bench-flink ./bench/flink
+	$(GO) build -o bin/bench-flink ./bench/peers/flink
 	$(GO) test -vet=off -c -o bin/bench-fanout ./test/engine/fanout
-	cd bench/pebble && $(GO) build -o ../../bin/bench-pebble .
+	cd bench/peers/pebble && $(GO) build -o ../../../bin/bench-pebble .
 
 .tools/flights-3m.parquet:
 	@mkdir -p .tools
@@ -283,15 +283,15 @@ bench-programs: bin/flink bin/bench-dbsp .tools/flights-3m.parquet duckdb tpch m
 
 # The first build takes about 20 minutes of CPU time.
 CARGO_TARGET_DIR ?= $(CURDIR)/.tools/dbsp
-bin/bench-dbsp: bench/dbsp/Cargo.toml bench/dbsp/Cargo.lock bench/dbsp/src/main.rs
+bin/bench-dbsp: bench/peers/dbsp/Cargo.toml bench/peers/dbsp/Cargo.lock bench/peers/dbsp/src/main.rs
 	cargo build --release --locked --manifest-path $< --target-dir $(CARGO_TARGET_DIR)
 	mkdir -p bin && cp $(CARGO_TARGET_DIR)/release/bench-dbsp $@
 
-bin/flink: .tools/flink $(wildcard bench/flink/java/*.java)
-	@javac -nowarn -d $@ -cp ".tools/flink/*" bench/flink/java/*.java
+bin/flink: .tools/flink $(wildcard bench/peers/flink/java/*.java)
+	@javac -nowarn -d $@ -cp ".tools/flink/*" bench/peers/flink/java/*.java
 	@touch $@
 
-.tools/flink: bench/flink/pom.xml
+.tools/flink: bench/peers/flink/pom.xml
 	mvn -q -f $< dependency:copy-dependencies -DincludeScope=runtime -DoutputDirectory=$(CURDIR)/$@
 	touch $@
 

@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sabot-stream/sabot/bench/nexmarkgen"
+	"github.com/sabot-stream/sabot/bench/harness/nexmarkgen"
 	"github.com/sabot-stream/sabot/connectors/file"
 	source "github.com/sabot-stream/sabot/connectors/nexmark"
 	"github.com/sabot-stream/sabot/examples/nexmark/queries"

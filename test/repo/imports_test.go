@@ -145,9 +145,9 @@ func TestHeavyImports(t *testing.T) {
 		"google.golang.org/protobuf": {"formats/protobuf", "checkpoint", "internal/edit", "internal/coord",
 			"internal/worker/compaction", "internal/worker", "internal/control", "internal/control/savepoint", "test/engine/sim",
 			"internal/node/fanout", "internal/startup", "internal/testutil/runtest", "cmd/sabot", "connectors/kinesis"},
-		"github.com/jackc/pgx": {"connectors/postgres", "internal/testutil/servertest", "internal/sql/server", "bench/lookups",
-			"bench/tpcc",
-			"bench/freshreads"},
+		"github.com/jackc/pgx": {"connectors/postgres", "internal/testutil/servertest", "internal/sql/server", "bench/parts/lookups",
+			"bench/workloads/tpcc",
+			"bench/parts/freshreads"},
 		"github.com/go-mysql-org":       {"connectors/mysql", "internal/testutil/mysqltest"},
 		"github.com/jeroenrinzema":      {"internal/sql/server"},
 		"github.com/apache/iceberg-go":  {"connectors/iceberg"},
@@ -169,7 +169,7 @@ func TestHeavyImports(t *testing.T) {
 		"github.com/bufbuild":           {"formats/protobuf"},
 		"github.com/twmb/avro":          {"formats/avro"},
 		"github.com/twmb/franz-go": {"formats/registry", "formats/protobuf",
-			"connectors/kafka", "bench/kafka", "examples/live", "examples/orders"},
+			"connectors/kafka", "bench/parts/kafka", "examples/live", "examples/orders"},
 		"github.com/jedib0t/go-pretty": {"run", "cmd/", "examples/", "connectors/stdout"},
 	}
 	for _, p := range packages(t) {

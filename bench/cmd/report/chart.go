@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/sabot-stream/sabot/bench/report"
+	"github.com/sabot-stream/sabot/bench/harness/report"
 )
 
 // A chart has a bar for the Ratio of each figure, and a line at 1 for the baseline.

@@ -11,7 +11,7 @@ import (
 	"strings"
 	"text/template"
 
-	"github.com/sabot-stream/sabot/bench/report"
+	"github.com/sabot-stream/sabot/bench/harness/report"
 )
 
 //go:embed blocks.tmpl

@@ -17,7 +17,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/sabot-stream/sabot/bench/report"
+	"github.com/sabot-stream/sabot/bench/harness/report"
 )
 
 // A record is the latest run of a section, and one line of the results file.

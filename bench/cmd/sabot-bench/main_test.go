@@ -13,7 +13,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sabot-stream/sabot/bench/report"
+	"github.com/sabot-stream/sabot/bench/harness/report"
 	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
 	"github.com/sabot-stream/sabot/internal/testutil/servertest"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/bench/nexmarkgen"
+	"github.com/sabot-stream/sabot/bench/harness/nexmarkgen"
 	"github.com/sabot-stream/sabot/connectors/file"
 	"github.com/sabot-stream/sabot/connectors/nexmark"
 	"github.com/sabot-stream/sabot/examples/nexmark/queries"
