@@ -40,7 +40,7 @@ func TruncateTime(v any, d time.Duration) Expr { return plan.TruncateTime(v, d) 
 // (Sunday is 0), isodow (Sunday is 7), doy, week, quarter, or epoch (whole seconds).
 func Extract(part string, v any) Expr { return plan.Extract(part, v) }
 
-// Call calls a scalar function by name, as in Call("lower", Col("city")). docs/functions.md lists
+// Call calls a scalar function by name, as in Call("lower", Col("city")). docs/reference/expressions.md lists
 // the functions.
 func Call(name string, args ...any) Expr { return plan.Call(name, args...) }
 

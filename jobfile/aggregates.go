@@ -90,7 +90,7 @@ func (l *aggregateLowering) intercept(c *parser.Call) (e plan.Expr, replaced boo
 	case aggfunc.Replacement(c.Name) != "":
 		return e, false, fmt.Errorf("unknown aggregate %q: use %s", c.Name, aggfunc.Replacement(c.Name))
 	case !known && hasAggregateClause:
-		return e, false, fmt.Errorf("unknown aggregate %q: docs/aggregates.md lists the functions", c.Name)
+		return e, false, fmt.Errorf("unknown aggregate %q: docs/write/aggregates.md lists the functions", c.Name)
 	case !known:
 		return e, false, nil
 	case c.Over != nil:

@@ -28,7 +28,7 @@ const maxRecipe = 15
 
 // Each job of the cookbook turns its input into its output.
 func TestCookbook(t *testing.T) {
-	text, err := os.ReadFile("../docs/cookbook.md")
+	text, err := os.ReadFile("../docs/start/cookbook.md")
 	if err != nil {
 		t.Fatal(err)
 	}

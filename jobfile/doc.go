@@ -1,4 +1,4 @@
-// Package jobfile compiles YAML job files into calls of the job builder. docs/jobfile.md is the
+// Package jobfile compiles YAML job files into calls of the job builder. docs/reference/jobfile.md is the
 // language reference.
 //
 //	job: flights

@@ -13,7 +13,7 @@ var yamlBlock = regexp.MustCompile("(?s)```yaml\n(job:.*?)```")
 
 // The complete jobs on the reference page are valid.
 func TestJobsInDocs(t *testing.T) {
-	text, err := os.ReadFile("../docs/jobfile.md")
+	text, err := os.ReadFile("../docs/reference/jobfile.md")
 	jobs := yamlBlock.FindAllSubmatch(text, -1)
 	if len(jobs) == 0 {
 		t.Fatalf("found no jobs: %v", err)

@@ -38,10 +38,10 @@ func pages(p params) *sabot.Job {
 	return job
 }
 
-// TestGoPage runs both jobs of docs/go.md on its input and checks the
+// TestGoPage runs both jobs of docs/write/go.md on its input and checks the
 // documented results. The Go job above must match the page.
 func TestGoPage(t *testing.T) {
-	page, err := os.ReadFile("../docs/go.md")
+	page, err := os.ReadFile("../docs/write/go.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -57,7 +57,7 @@ func (r *reader) operator(e entry) {
 		"unnest", "position", "keep_empty", "event_time", "window", "aggregate", "map", "process"}, rankKeys, []string{"join"})...)
 	for _, key := range []string{"map", "process"} {
 		if n := find(es, key); n != nil {
-			r.problem(n, "%s needs a Go function: write the job as a Go program instead, see docs/go.md", key)
+			r.problem(n, "%s needs a Go function: write the job as a Go program instead, see docs/write/go.md", key)
 			return
 		}
 	}

@@ -42,7 +42,7 @@ func declaredOptions(decode func(option.Value), path ...string) (names []string)
 
 // Every option appears on its connector's page, and the option tables list only declared options.
 func TestOptionsMatchDocs(t *testing.T) {
-	sharedPages := map[string]string{"file": "jobfile", "stdout": "jobfile", "tick": "connectors/http", "view": "chaining"}
+	sharedPages := map[string]string{"file": "reference/jobfile", "stdout": "reference/jobfile", "tick": "connectors/http", "view": "write/chaining"}
 	pages := map[string][]string{}
 	for _, c := range all.Connectors() {
 		page, ok := sharedPages[c.Name]

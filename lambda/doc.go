@@ -13,12 +13,12 @@
 //
 // If SABOT_TASK_FUNCTION names a second function with the same package and settings, an invocation
 // that falls behind spreads its backlog over up to SABOT_MAX_WORKERS invocations of that function;
-// see docs/lambda.md.
+// see docs/operate/lambda.md.
 //
 // Readers invoke the alias "wake" to get fresh rows. Through it, the function ignores its payload.
-// SABOT_EVERY tells them how often the schedule runs; see docs/fresh-reads.md.
+// SABOT_EVERY tells them how often the schedule runs; see docs/query/fresh-reads.md.
 //
-// SABOT_SECRETS sets environment variables from Secrets Manager and SSM; see docs/lambda.md.
+// SABOT_SECRETS sets environment variables from Secrets Manager and SSM; see docs/operate/lambda.md.
 //
 // lambda/bootstrap runs job files, and lambda/package builds the deployment zip.
 package lambda

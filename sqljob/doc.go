@@ -1,4 +1,4 @@
-// Package sqljob compiles SQL into a job, or into a part of one. docs/sqljobs.md describes the statements.
+// Package sqljob compiles SQL into a job, or into a part of one. docs/write/sqljobs.md describes the statements.
 //
 //	script := sqljob.New(job, kafka.Connector())
 //	script.Table("orders", orders)

@@ -208,7 +208,7 @@ func checkOptions(t *testing.T, all map[string]resource) {
 
 // checkAlarms checks that each alarm has a runbook entry, and that an idle job reports 0 for it.
 func checkAlarms(p *process, all map[string]resource, job string) {
-	runbook := strings.ReplaceAll(strings.ToLower(read(p.t, "../docs/runbook.md")), " ", "-")
+	runbook := strings.ReplaceAll(strings.ToLower(read(p.t, "../docs/operate/runbook.md")), " ", "-")
 	for address, alarm := range all {
 		if !strings.Contains(address, ".aws_cloudwatch_metric_alarm.") {
 			continue

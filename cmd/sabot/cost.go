@@ -204,7 +204,7 @@ func (c costCmd) Run(ctx context.Context, w io.Writer) error {
 	if job.State.Bytes == 0 {
 		excluded += ", large state (--state-size)"
 	}
-	_, err = fmt.Fprintf(w, "Excludes %s, NAT, data transfer and free tiers. See docs/cost.md.\n", excluded)
+	_, err = fmt.Fprintf(w, "Excludes %s, NAT, data transfer and free tiers. See docs/operate/cost.md.\n", excluded)
 	return err
 }
 

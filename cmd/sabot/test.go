@@ -37,7 +37,7 @@ func (testCmd) Help() string {
     city:text | orders:bigint
     Bonn | 1
 
-The exit code is 1 if a test fails, and 2 if the job or a file is invalid. docs/testing.md has more.`
+The exit code is 1 if a test fails, and 2 if the job or a file is invalid. docs/write/testing.md has more.`
 }
 
 // Run runs each file against a new instance of the job.

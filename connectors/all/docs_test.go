@@ -60,7 +60,7 @@ func TestTablesInDocs(t *testing.T) {
 	t.Setenv("table", "orders") // the parameter of an example
 	t.Setenv("WAREHOUSE", "postgres://sabot@localhost/warehouse")
 	pages, _ := filepath.Glob("../../docs/connectors/*.md")
-	for _, guide := range []string{"input", "chaining", "joins", "lambda", "sqljobs"} {
+	for _, guide := range []string{"write/chaining", "write/joins", "operate/lambda", "write/sqljobs"} {
 		pages = append(pages, "../../docs/"+guide+".md")
 	}
 	count := 0

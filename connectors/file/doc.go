@@ -14,7 +14,7 @@
 // of known files, and identifies files by inode and content fingerprint, as Filebeat and Vector
 // do. If a checksum confirms that a file starts with the rows consumed from a known file, it
 // resumes at that file's position. Every decision that may lose or duplicate rows produces a
-// warning that names the file. docs/input.md lists the cases and limits. With S3
+// warning that names the file. docs/connectors/files.md lists the cases and limits. With S3
 // notifications, most polls cover only the key ranges around the notified objects.
 //
 // # Event time

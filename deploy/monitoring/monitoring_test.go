@@ -20,7 +20,7 @@ func check(t *testing.T, where, query string) {
 	if _, err := metricsql.Parse(query); err != nil {
 		t.Errorf("%s: %v", where, err)
 	}
-	doc, err := os.ReadFile("../../docs/operations.md")
+	doc, err := os.ReadFile("../../docs/operate/operations.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -97,7 +97,7 @@ func TestAlerts(t *testing.T) {
 
 // runbookEntries maps each alert in the runbook to the anchor of its entry.
 func runbookEntries(t *testing.T) map[string]string {
-	text, err := os.ReadFile("../../docs/runbook.md")
+	text, err := os.ReadFile("../../docs/operate/runbook.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -57,7 +57,7 @@ def on_config(config):
 
 def entry(path, index):
     """Returns the page for a link. The README of a folder brings along the pages that the index omits."""
-    if path.name != "README.md" or path.parent.parent != DOCS:
+    if path.name != "README.md" or not path.parent.parent.is_relative_to(DOCS):
         return uri(path)
     others = [uri(page) for page in sorted(path.parent.glob("*.md")) if f"({uri(page)})" not in index]
     return [{"Overview": uri(path)}, *others]
@@ -94,7 +94,7 @@ def on_files(files, config):
 
 def on_page_markdown(markdown, page, config, files):
     """Sets the search options of a page. As front matter, GitHub would show them."""
-    if page.file.src_uri.startswith("adr/"):
+    if page.file.src_uri.startswith("internals/adr/"):
         page.meta["search"] = {"exclude": True}
     elif page.ancestors and page.ancestors[-1].title in SEARCH_BOOSTS:
         page.meta["search"] = {"boost": SEARCH_BOOSTS[page.ancestors[-1].title]}

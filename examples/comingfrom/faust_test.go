@@ -173,7 +173,7 @@ func TestPostThenQuery(t *testing.T) {
 	check(t, err)
 	address := free.Addr().String()
 	check(t, free.Close())
-	text := strings.ReplaceAll(readSection(t, "coming-from", "Faust").script("accounts.sql"), "127.0.0.1:8080", address)
+	text := strings.ReplaceAll(readSection(t, "start/coming-from", "Faust").script("accounts.sql"), "127.0.0.1:8080", address)
 	o := inMemory()
 	o.Checkpoint, o.Lanes = 20*time.Millisecond, 2
 	start(t, jobfile.Parse("accounts.sql", []byte(text), nil, all.Connectors()...), o)

@@ -23,7 +23,7 @@ func TestSQLOnTopics(t *testing.T) {
 	check(t, err)
 	defer client.Close()
 
-	p, o := readSection(t, "coming-from", "Kafka Streams"), inMemory()
+	p, o := readSection(t, "start/coming-from", "Kafka Streams"), inMemory()
 	for _, b := range p {
 		topic, isInput := strings.CutSuffix(b.name, ".topic")
 		if !isInput {

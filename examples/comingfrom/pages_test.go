@@ -133,7 +133,7 @@ func TestGoBlocksAreTested(t *testing.T) {
 	for _, name := range []string{"Flink", "Kafka Streams", "Spark", "Faust"} {
 		file := strings.ToLower(strings.ReplaceAll(name, " ", "")) + "_test.go"
 		source := unindented(read(t, file))
-		for _, b := range readSection(t, "coming-from", name) {
+		for _, b := range readSection(t, "start/coming-from", name) {
 			if b.language == "go" && !strings.Contains(source, unindented(b.text)) {
 				t.Errorf("%s lacks this block of the section %s:\n%s", file, name, b.text)
 			}
@@ -146,7 +146,7 @@ func TestSQLOnFiles(t *testing.T) {
 	tier.Integration(t)
 	for _, name := range []string{"Flink", "Spark", "Faust", "RisingWave", "dbt"} {
 		t.Run(name, func(t *testing.T) {
-			p, o := readSection(t, "coming-from", name), inMemory()
+			p, o := readSection(t, "start/coming-from", name), inMemory()
 			p.enterFolder(t)
 			o.UntilIdle = strings.Contains(p.script(""), "watch")
 			_, err := run.Run(t.Context(), p.job(), o)
@@ -161,7 +161,7 @@ func TestJobTests(t *testing.T) {
 	tier.Integration(t)
 	for _, name := range []string{"Materialize", "dbt"} {
 		t.Run(name, func(t *testing.T) {
-			p := readSection(t, "coming-from", name)
+			p := readSection(t, "start/coming-from", name)
 			p.enterFolder(t)
 			job := jobtest.Job{File: "shop.sql", Text: p.script(""), Connectors: all.Connectors()}
 			if passed, err := job.Test(t.Context(), "shop.slt", t.Output()); !passed {

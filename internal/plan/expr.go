@@ -196,7 +196,7 @@ func (e Expr) Calls(function string) bool {
 }
 
 // Call calls a scalar function by its name in job files, as in Call("lower", Col("city")).
-// docs/functions.md lists all functions.
+// docs/reference/expressions.md lists all functions.
 func Call(name string, args ...any) Expr {
 	e := Expr{Op: OpCall, Func: name}
 	for _, a := range args {

@@ -27,7 +27,7 @@ type rule struct {
 	apply func(n *Node) string
 }
 
-// rules lists all optimizations. They are independent of each other. docs/planner.md explains each.
+// rules lists all optimizations. They are independent of each other. docs/operate/planner.md explains each.
 var rules = []rule{
 	{"predicate-pushdown", pushPredicate},
 	{"limit-pushdown", pushLimit},

@@ -1,5 +1,5 @@
 // Package jobtest tests a SQL job against files in the format of sqllogictest. It is the command
-// sabot test, and docs/testing.md describes the files. A Go program whose SQL calls its own
+// sabot test, and docs/write/testing.md describes the files. A Go program whose SQL calls its own
 // functions can use it in a test:
 //
 //	job := jobtest.Job{File: "job.sql", Text: script, Connectors: all.Connectors()}

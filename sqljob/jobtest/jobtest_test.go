@@ -49,7 +49,7 @@ func TestFiles(t *testing.T) {
 
 func TestGuide(t *testing.T) {
 	example := regexp.MustCompile("(?s)```sql\n(.*?)```.*?```slt\n(.*?)```")
-	examples := example.FindAllStringSubmatch(readText(t, "../../docs/testing.md"), -1)
+	examples := example.FindAllStringSubmatch(readText(t, "../../docs/write/testing.md"), -1)
 	if len(examples) == 0 {
 		t.Fatal("the guide has no examples")
 	}

@@ -106,7 +106,7 @@ func TestWheel(t *testing.T) {
 func TestTutorialWithTheWheel(t *testing.T) {
 	in := installed(t)
 	began := time.Now()
-	doctest.Read(t, "docs/getting-started.md").Sections[0].Run(t, doctest.Setup{Env: in.env()})
+	doctest.Read(t, "docs/start/getting-started.md").Sections[0].Run(t, doctest.Setup{Env: in.env()})
 	took := time.Since(began)
 	t.Logf("the installation took %s, and the tutorial %s", in.took, took)
 	if tier.IsFull() && in.took+took > time.Minute {

@@ -108,7 +108,7 @@ func TestLocalStack(t *testing.T) {
 // As a function, the tutorial's job publishes the same rows as on the command line.
 func TestTutorialInLocalStack(t *testing.T) {
 	tier.Full(t)
-	shop := doctest.Read(t, "docs/getting-started.md").Sections[0].Run(t, doctest.Setup{Path: []string{bin}}) + "/shop"
+	shop := doctest.Read(t, "docs/start/getting-started.md").Sections[0].Run(t, doctest.Setup{Path: []string{bin}}) + "/shop"
 	input, output, _ := startLocalStack(t, shop+"/sales.sql")
 	for _, name := range []string{"monday.jsonl", "tuesday.jsonl"} {
 		orders, err := os.ReadFile(shop + "/in/" + name)

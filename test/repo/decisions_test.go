@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	decisionFolder = "docs/adr"
+	decisionFolder = "docs/internals/adr"
 	maxDecisions   = 80
 )
 
@@ -25,7 +25,7 @@ var (
 	decisionNumber   = regexp.MustCompile(`\d+`)
 )
 
-// decision is a record in docs/adr.
+// decision is a record in docs/internals/adr.
 type decision struct{ page, title string }
 
 // readDecisions returns the records by number.

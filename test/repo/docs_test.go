@@ -12,6 +12,8 @@ import (
 	"strings"
 	"testing"
 	"unicode"
+
+	"github.com/sabot-stream/sabot/internal/testutil/doctest"
 )
 
 // named holds the names in the repository to which documentation can refer.
@@ -38,17 +40,14 @@ const kafkaGroup = "sabot.JOB"
 // exist.
 func TestDocsNameWhatExists(t *testing.T) {
 	have := survey(t)
-	docs, err := filepath.Glob("docs/*.md")
-	if err != nil {
-		t.Fatal(err)
+	docs := []string{"testdata/README.md", "examples/nexmark/README.md"}
+	for _, pattern := range []string{"*.md", "docs/*.md", "docs/*/*.md", "docs/internals/adr/*.md"} {
+		pages, err := filepath.Glob(pattern)
+		if err != nil || len(pages) == 0 {
+			t.Fatalf("no page matches %s: %v", pattern, err)
+		}
+		docs = append(docs, slices.DeleteFunc(pages, doctest.IsGenerated)...)
 	}
-	adrs, err := filepath.Glob("docs/adr/*.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	docs = append(append(docs, adrs...), "README.md", "CONTRIBUTING.md", "testdata/README.md")
-	connectors, _ := filepath.Glob("docs/connectors/*.md")
-	docs = append(append(docs, connectors...), "examples/nexmark/README.md", "SECURITY.md", "CHANGELOG.md")
 	for _, doc := range docs {
 		body, err := os.ReadFile(doc)
 		if err != nil {

@@ -5,8 +5,8 @@ bucket: ""
 # the chart's version.
 image: ""
 
-# Text of a job file (docs/jobfile.md): --set-file jobFile=flights.yaml
-# A SQL job (docs/sqljobs.md) takes its name from parameters.as or SET job, or else from the release.
+# Text of a job file (docs/reference/jobfile.md): --set-file jobFile=flights.yaml
+# A SQL job (docs/write/sqljobs.md) takes its name from parameters.as or SET job, or else from the release.
 jobFile: ""
 
 # Parameters of the job and flags of the engine by name. Each becomes an environment variable: SABOT_INPUT for input.
@@ -62,7 +62,7 @@ httpSources:
 # release runs only this server.
 sql:
   enabled: false
-  # Name of a secret with the password file (docs/sql.md#the-sql-server), under the key "passwords". Required.
+  # Name of a secret with the password file (docs/reference/sql.md#the-sql-server), under the key "passwords". Required.
   passwordSecret: ""
   # Name of a secret with the keys tls.crt and tls.key, as from cert-manager. Required.
   tlsSecret: ""

@@ -25,7 +25,7 @@ func TestShuffleObjects(t *testing.T) {
 }
 
 func TestDocumentedClusters(t *testing.T) {
-	doc := source(t, "docs/cost.md")
+	doc := source(t, "docs/operate/cost.md")
 	j := job(100_000) // enough for one shuffle object per worker and checkpoint
 	j.Files = 0
 	for _, n := range []int64{16, 64, 256} {
@@ -35,7 +35,7 @@ func TestDocumentedClusters(t *testing.T) {
 			humanize.Comma(n*(n-1)), humanize.Comma(int64(math.Round(dollars))),
 			(1<<30)/fullShuffleObject(workers)*shuffleObjectPrice(workers))
 		if !strings.Contains(doc, row) {
-			t.Errorf("docs/cost.md lacks the row\n%s", row)
+			t.Errorf("docs/operate/cost.md lacks the row\n%s", row)
 		}
 	}
 }

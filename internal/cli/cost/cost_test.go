@@ -60,7 +60,7 @@ func TestFanOut(t *testing.T) {
 }
 
 func TestDocumentedTotals(t *testing.T) {
-	doc := source(t, "docs/cost.md")
+	doc := source(t, "docs/operate/cost.md")
 	for _, c := range []struct {
 		label       string
 		rate, files float64
@@ -77,7 +77,7 @@ func TestDocumentedTotals(t *testing.T) {
 		row := fmt.Sprintf("| %s | $%.2f | $%.2f | $%.0f | $%.0f | $%.0f |", c.label,
 			Total(polling), Total(notified), Total(j.ECS()), Total(example.ECS()), Total(j.Kubernetes()))
 		if !strings.Contains(doc, row) {
-			t.Errorf("docs/cost.md lacks the row\n%s", row)
+			t.Errorf("docs/operate/cost.md lacks the row\n%s", row)
 		}
 	}
 }

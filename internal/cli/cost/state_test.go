@@ -31,9 +31,9 @@ func priceOf(items []Item, prefixes ...string) (sum float64) {
 	return sum
 }
 
-// The measurements are those of the command in docs/cost.md.
+// The measurements are those of the command in docs/operate/cost.md.
 func TestMeasuredInvocations(t *testing.T) {
-	doc := source(t, "docs/cost.md")
+	doc := source(t, "docs/operate/cost.md")
 	for _, c := range []struct{ rows, disk, seconds, reads, writes float64 }{
 		{100, 512, 1.3, 109, 4.9},
 		{1000, 512, 2.4, 566, 7.1},
@@ -53,7 +53,7 @@ func TestMeasuredInvocations(t *testing.T) {
 		}
 		row := fmt.Sprintf("| %.0f | %.0f MB | $%.2f | $%.2f |", c.rows, c.disk, estimate, measured)
 		if !strings.Contains(doc, row) {
-			t.Errorf("docs/cost.md lacks the row\n%s", row)
+			t.Errorf("docs/operate/cost.md lacks the row\n%s", row)
 		}
 	}
 }

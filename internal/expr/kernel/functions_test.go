@@ -17,33 +17,33 @@ import (
 
 var documented = regexp.MustCompile("(?m)^\\|.*\\| `([^`]+)` \\| `([^`]+)` \\|$")
 
-// TestDocumentedFunctions evaluates the examples in docs/functions.md, which must cover every
+// TestDocumentedFunctions evaluates the examples in docs/reference/expressions.md, which must cover every
 // function.
 func TestDocumentedFunctions(t *testing.T) {
-	doc, err := os.ReadFile("../../../docs/functions.md")
+	doc, err := os.ReadFile("../../../docs/reference/expressions.md")
 	if err != nil {
 		t.Fatal(err)
 	}
 	for name := range functions {
 		if !strings.ContainsAny(name, "|&#<>~ ") && name != "in" && name != "between" && !strings.Contains(string(doc), "`"+name+"(") {
-			t.Errorf("docs/functions.md lacks %s", name)
+			t.Errorf("docs/reference/expressions.md lacks %s", name)
 		}
 	}
 	for name := range nestedFunctions { // the names without an underscore are mostly operators
 		if strings.Contains(name, "_") && !strings.Contains(string(doc), "`"+name+"(") {
-			t.Errorf("docs/functions.md lacks %s", name)
+			t.Errorf("docs/reference/expressions.md lacks %s", name)
 		}
 	}
 	for _, table := range []map[string]function{jsonTextFunctions, jsonPathFunctions, jsonRecordFunctions} {
 		for name := range table {
 			if name[0] != '@' && !strings.Contains(string(doc), "`"+strings.TrimSuffix(name, "_tz")+"(") {
-				t.Errorf("docs/functions.md lacks %s", name)
+				t.Errorf("docs/reference/expressions.md lacks %s", name)
 			}
 		}
 	}
 	examples := documented.FindAllStringSubmatch(string(doc), -1)
 	if len(examples) < 20 {
-		t.Fatalf("docs/functions.md has %d examples", len(examples))
+		t.Fatalf("docs/reference/expressions.md has %d examples", len(examples))
 	}
 	for _, m := range examples {
 		if got := constant(t, m[1]); got != m[2] {

@@ -1,4 +1,4 @@
-// Package session runs SQL on the operators of Sabot. docs/sql.md describes the language.
+// Package session runs SQL on the operators of Sabot. docs/reference/sql.md describes the language.
 //
 //	db := session.Open(session.Options{})
 //	query := "select count(*) from 'flights.parquet'"

@@ -13,6 +13,7 @@ package doctest
 import (
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -63,20 +64,27 @@ func Root(t testing.TB) string {
 	return ""
 }
 
-// Guides returns the guides and the pages of the connectors. It omits coming-from.md, all of whose
-// blocks are tested in examples/comingfrom.
+// Guides returns the pages of all sections of the documentation. It omits the generated pages, and
+// coming-from.md, all of whose blocks are tested in examples/comingfrom.
 func Guides(t testing.TB) (pages []Page) {
 	t.Helper()
-	for _, folder := range []string{"docs", "docs/connectors"} {
-		files, err := os.ReadDir(filepath.Join(Root(t), folder))
-		must(t, err)
-		for _, f := range files {
-			if filepath.Ext(f.Name()) == ".md" && f.Name() != "coming-from.md" {
-				pages = append(pages, Read(t, folder+"/"+f.Name()))
-			}
+	paths, err := fs.Glob(os.DirFS(Root(t)), "docs/*/*.md")
+	must(t, err)
+	for _, path := range append(paths, "docs/README.md", "docs/PERFORMANCE.md") {
+		if !IsGenerated(path) && path != "docs/start/coming-from.md" {
+			pages = append(pages, Read(t, path))
 		}
 	}
 	return pages
+}
+
+// IsGenerated reports whether make reference writes the page at a path relative to the repository.
+func IsGenerated(path string) bool {
+	switch path {
+	case "docs/reference/cli.md", "docs/reference/connectors.md", "docs/reference/functions.md":
+		return true
+	}
+	return false
 }
 
 // Read returns the page at a path relative to the repository.

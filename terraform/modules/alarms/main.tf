@@ -8,7 +8,7 @@ terraform {
 }
 
 locals {
-  runbook = "https://github.com/sabot-stream/sabot/blob/main/docs/runbook.md"
+  runbook = "https://github.com/sabot-stream/sabot/blob/main/docs/operate/runbook.md"
 
   alarms = {
     lag             = { metric = "LagSeconds", statistic = "Maximum", text = "is behind its input" }

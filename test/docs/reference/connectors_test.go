@@ -11,8 +11,8 @@ import (
 var connectorsIntro = strings.ReplaceAll(`# Connector options
 
 Every option of the sources, sinks and message formats. A dot stands for nesting: ´csv.comma´ is
-´csv: {comma: ";"}´ in a [job file](../jobfile.md), and ´csv.comma = ';'´ in the ´WITH´ clause of a
-[SQL table](../sqljobs.md). In Go, the options are fields of the connector's ´Source´ and ´Sink´.
+´csv: {comma: ";"}´ in a [job file](jobfile.md), and ´csv.comma = ';'´ in the ´WITH´ clause of a
+[SQL table](../write/sqljobs.md). In Go, the options are fields of the connector's ´Source´ and ´Sink´.
 
 | type | values |
 |---|---|
@@ -29,14 +29,14 @@ func (c catalog) page() string {
 	var b strings.Builder
 	b.WriteString(generated + connectorsIntro)
 	section(&b, "## Every source", "In a job file, these options go beside the connector, not inside it. "+
-		"So does [`then`](../input.md#backfill-from-files-then-go-live), which names the input that follows.",
+		"So does [`then`](../connectors/files.md#backfill-from-files-then-go-live), which names the input that follows.",
 		option{options: c.everySource})
 	b.WriteString("\nSQL also has [`id_column` and `id_retention`](../connectors/python.md#queues), which drop repeated rows.\n")
 	section(&b, "## Every sink", "These options go inside the connector, with its own.", option{options: c.everySink})
 	section(&b, "## Every mirror", "These options go beside `from` and `to`, or into the `WITH` clause of "+
-		"[`CREATE MIRROR`](../mirrors.md). `from` is a database, and `to` is one of these sinks, without `key`: "+
+		"[`CREATE MIRROR`](../write/mirrors.md). `from` is a database, and `to` is one of these sinks, without `key`: "+
 		strings.Join(c.mirroring, ", ")+".", option{options: c.everyMirror})
-	section(&b, "## Tables of a mirror", "Only SQL and Go have [these options](../mirrors.md#keep-deleted-rows). They go "+
+	section(&b, "## Tables of a mirror", "Only SQL and Go have [these options](../write/mirrors.md#keep-deleted-rows). They go "+
 		"into the `WITH` clause of `CREATE MIRROR`, or of its `FOR TABLES`.", option{options: c.mirrorChanges})
 
 	type titled struct {

@@ -36,31 +36,31 @@ func (s *source) functionsPage() string {
 	b.WriteString(generated + "# Function index\n\nAll functions by name. " +
 		"The linked pages explain them, with examples.\n")
 	b.WriteString("\n## Scalar functions\n\nThey work in SQL, in job files and with `sabot.Call` in Go.\n" +
-		"SQL adds [functions of the clock, and Flink's spellings](../sqlstreams.md).\n\n")
+		"SQL adds [functions of the clock, and Flink's spellings](../write/sqlstreams.md).\n\n")
 	s.scalarTable(&b)
-	b.WriteString("\n## Aggregate functions\n\nSee [aggregates](../aggregates.md) and [SQL](../sql.md).\n\n")
+	b.WriteString("\n## Aggregate functions\n\nSee [aggregates](../write/aggregates.md) and [SQL](sql.md).\n\n")
 	bullets(&b, aggregates)
 	b.WriteString("\n## Window functions\n\nAggregates work over a frame too. " +
-		"See [window functions](../aggregates.md#window-functions).\n\n")
+		"See [window functions](../write/aggregates.md#window-functions).\n\n")
 	bullets(&b, windows)
-	b.WriteString("\n## Set-returning functions\n\nIn [SQL](../sql.md), they return rows " +
-		"in the select list or in `FROM`. A job file applies [`unnest`](../jobfile.md#unnest) to a list instead.\n\n")
+	b.WriteString("\n## Set-returning functions\n\nIn [SQL](sql.md), they return rows " +
+		"in the select list or in `FROM`. A job file applies [`unnest`](jobfile.md#unnest) to a list instead.\n\n")
 	bullets(&b, append(sets, "unnest", "regexp_matches"))
-	b.WriteString("\n## Time windows\n\nIn `FROM`, they [assign rows to windows](../sqlstreams.md).\n\n")
+	b.WriteString("\n## Time windows\n\nIn `FROM`, they [assign rows to windows](../write/sqlstreams.md).\n\n")
 	bullets(&b, s.keys(binder, "timeWindows"))
 	return b.String()
 }
 
-// scalarTable lists each function with its first mention in docs/functions.md. The page's tables
+// scalarTable lists each function with its first mention in docs/reference/expressions.md. The page's tables
 // also supply the functions that the parser expands, such as coalesce.
 func (s *source) scalarTable(b *strings.Builder) {
 	inTables, elsewhere := map[string]string{}, map[string]string{}
-	topic := "[expressions](../functions.md)"
-	for line := range strings.Lines(read(s.t, "../../../docs/functions.md")) {
+	topic := "[expressions](expressions.md)"
+	for line := range strings.Lines(read(s.t, "../../../docs/reference/expressions.md")) {
 		if strings.HasPrefix(line, "##") {
 			title := strings.TrimSpace(strings.TrimLeft(line, "#"))
 			slug := strings.ReplaceAll(notInSlug.ReplaceAllString(strings.ToLower(title), ""), " ", "-")
-			topic = fmt.Sprintf("[%s](../functions.md#%s)", title, slug)
+			topic = fmt.Sprintf("[%s](expressions.md#%s)", title, slug)
 		}
 		found := elsewhere
 		if cells, ok := strings.CutPrefix(line, "| "); ok {
@@ -79,7 +79,7 @@ func (s *source) scalarTable(b *strings.Builder) {
 		}
 		inTables[name] = elsewhere[name]
 		if elsewhere[name] == "" {
-			s.t.Errorf("docs/functions.md lacks %s", name)
+			s.t.Errorf("docs/reference/expressions.md lacks %s", name)
 		}
 	}
 	b.WriteString("| function | topic |\n|---|---|\n")

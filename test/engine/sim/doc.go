@@ -51,7 +51,7 @@
 // The simulation has no disk cache, and splits are never partially truncated. Worker clocks affect
 // no decision. Coordinator clocks jump only forward, because durations use the monotonic clock.
 // Workers report no load, so none is evicted for being slow. Corrupt or missing state, file locks,
-// leases and changed input are tested elsewhere; see "Failure cases" in docs/architecture.md.
+// leases and changed input are tested elsewhere; see "Failure cases" in docs/internals/architecture.md.
 //
 // A zombie can upload after the coordinator's last listing. The final check for garbage therefore
 // sweeps first. Announced shuffle objects must be released without a sweep.

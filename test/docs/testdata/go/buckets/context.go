@@ -5,7 +5,7 @@ import (
 	"github.com/sabot-stream/sabot/run"
 )
 
-// docs/go.md: run.Buckets
+// docs/write/go.md: run.Buckets
 
 type params struct{}
 

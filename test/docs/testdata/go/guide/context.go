@@ -23,18 +23,18 @@ var (
 )
 
 func _() {
-	// docs/go.md: "shout"
+	// docs/write/go.md: "shout"
 }
 
 func _(statements string) {
-	// docs/go.md: WithFormats
+	// docs/write/go.md: WithFormats
 }
 
-// docs/go.md: func comebacks
+// docs/write/go.md: func comebacks
 
 func _() {
-	// docs/go.md: sabot.InTimeOrder()).Sink
-	// docs/go.md: results :=
+	// docs/write/go.md: sabot.InTimeOrder()).Sink
+	// docs/write/go.md: results :=
 }
 
 type (
@@ -45,7 +45,7 @@ type (
 
 func _(p struct{ Database string }, fromOrder func(order) (sale, error), fromPayment func(payment) (sale, error),
 	join func(*sabot.Proc[string, sale, sale])) {
-	// docs/go.md: "from-order"
+	// docs/write/go.md: "from-order"
 }
 
 type user struct{ ID int64 }
@@ -55,12 +55,12 @@ type directory interface {
 }
 
 func _(client directory) {
-	// docs/go.md: sabot.LookupFunc
+	// docs/write/go.md: sabot.LookupFunc
 }
 
-// docs/go.md: type Order
+// docs/write/go.md: type Order
 
 func _(ctx context.Context, bucket objstore.Bucket) error {
-	// docs/go.md: view.Open
+	// docs/write/go.md: view.Open
 	return nil
 }

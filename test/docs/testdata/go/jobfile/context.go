@@ -7,9 +7,9 @@ import (
 )
 
 func _(orders, payments, readings *sabot.Stream) {
-	// docs/jobfile.md: spend :=
-	// docs/jobfile.md: .As("mean")
-	// docs/jobfile.md: steps :=
-	// docs/jobfile.md: LeftJoin
+	// docs/reference/jobfile.md: spend :=
+	// docs/reference/jobfile.md: .As("mean")
+	// docs/reference/jobfile.md: steps :=
+	// docs/reference/jobfile.md: LeftJoin
 	_, _ = spend, steps
 }

@@ -2,6 +2,6 @@ package lambda
 
 import "github.com/sabot-stream/sabot"
 
-// docs/lambda.md: lambda.Main
+// docs/operate/lambda.md: lambda.Main
 
 var flights func(struct{}) *sabot.Job

@@ -1,3 +1,3 @@
 package program
 
-// docs/go.md: package main
+// docs/write/go.md: package main

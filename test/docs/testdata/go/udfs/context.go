@@ -9,7 +9,7 @@ import (
 )
 
 func _() error {
-	// docs/udfs.md: "weekday"
+	// docs/write/udfs.md: "weekday"
 	return err
 }
 
@@ -19,5 +19,5 @@ var client interface {
 }
 
 func _(job *sabot.Job) {
-	// docs/udfs.md: sqljob.BatchFunction
+	// docs/write/udfs.md: sqljob.BatchFunction
 }
