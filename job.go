@@ -2,11 +2,14 @@ package sabot
 
 import (
 	"cmp"
+	"fmt"
 	"time"
 
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/plan/hybrid"
+	"github.com/sabot-stream/sabot/internal/plan/mirror"
 	"github.com/sabot-stream/sabot/internal/plan/outline"
 )
 
@@ -219,3 +222,94 @@ func (j *Job) Source(name string, s connectors.Source, opts ...SourceOption) *St
 	}
 	return out
 }
+
+// Then returns a source that reads first to its end and then switches to next, like Flink's
+// hybrid source. Use it to backfill from an archive before following live data:
+//
+//	midnight := time.Date(2026, 3, 1, 0, 0, 0, 0, time.UTC)
+//	orders := sabot.Then(
+//		file.Source{URL: "s3://archive/orders/*.parquet"},
+//		kafka.Source{Brokers: brokers, Topic: "orders", Start: kafka.Since(midnight)},
+//	)
+//
+// The start position of next is fixed at the job's first start, so rows that arrive during the
+// backfill are not missed. If next deletes them before they are read, the job stops; see
+// [SkipLost]. Rows in both inputs are read twice; use [ThenAt] to avoid that.
+//
+// The source has the columns whose names and types match in both inputs. first must be bounded and
+// must not watch for new splits. Its data may be deleted once it has been read.
+func Then(first, next connectors.Source) connectors.Source { return ThenAt(time.Time{}, first, next) }
+
+// ThenAt is like [Then] for overlapping inputs. It takes the rows with an event time before at from
+// first, and all other rows from next. The source needs [EventTime], and next must start early
+// enough:
+//
+//	sabot.ThenAt(midnight,
+//		file.Source{URL: "s3://archive/orders/*.parquet"},
+//		kafka.Source{Brokers: brokers, Topic: "orders", Start: kafka.Since(midnight.Add(-time.Hour))},
+//	)
+func ThenAt(at time.Time, first, next connectors.Source) connectors.Source {
+	return hybrid.Chain(at, first, next)
+}
+
+// MirrorOptions select what [Job.Mirror] copies. The zero value selects all tables.
+//
+// In a pattern, * matches any text and case is ignored, except in a part in double quotes.
+type MirrorOptions struct {
+	Tables  []string // patterns of the form schema.table, such as "public.*"
+	Exclude []string // patterns of the form schema.table or schema.table.column
+	// DiscoverEvery is the interval at which a running job looks for new tables. The default is 30 seconds.
+	DiscoverEvery time.Duration
+	// VerifyEvery makes the job compare each table with its destination, and pause this long before
+	// it does so again.
+	VerifyEvery time.Duration
+	// VerifyRate is the number of rows that it compares per second, on average. The default is
+	// 10,000.
+	VerifyRate int
+	// VerifyOnly makes it report the rows that differ without repairing them.
+	VerifyOnly bool
+	// Changes adds soft deletes or the time of the last change to all tables, or keeps only their inserts.
+	Changes connectors.MirrorChanges
+	// Overrides give some tables their own sink or Changes. Only the first one that matches a table applies.
+	Overrides []connectors.MirrorOverride
+}
+
+// Mirror keeps a copy of each table of a database, and follows new tables and changes of their columns.
+// {schema} and {table} in the options of the sink stand for the name of a table.
+//
+//	job.Mirror("shop", postgres.Database{URL: url, Create: true},
+//		&iceberg.Sink{URL: "s3://lake/shop/{schema}/{table}"}, sabot.MirrorOptions{})
+//
+// A table that cannot be mirrored is set aside and reported, while the others continue. The name follows the
+// rules of [Job.Source], and is a prefix of the names of the tables' operators.
+//
+// If to is nil, the mirror copies nothing, and captures only the tables that the job's SQL reads.
+func (j *Job) Mirror(name string, from connectors.Database, to connectors.MirrorSink, options MirrorOptions) {
+	m, err := mirror.New(name, from, to, mirror.Options(options))
+	if err != nil {
+		j.Problem(j.here(), fmt.Errorf("mirror %q: %v", name, err))
+		return
+	}
+	j.Source(name, m).node().Mirror = &plan.MirrorSpec{Name: name, Role: plan.MirrorCatalog, OnDemand: m.IsOnDemand()}
+}
+
+// Kind classifies an error by how the caller should react to it.
+type Kind = base.Kind
+
+// The kinds of error.
+const (
+	Internal = base.Internal // a bug in the engine: report it
+	Retry    = base.Retry    // transient: the same call may succeed later
+	Fenced   = base.Fenced   // another process has taken over: stop, and read the current state again
+	Invalid  = base.Invalid  // the user's input, configuration or code is wrong: change it
+	Corrupt  = base.Corrupt  // stored bytes differ from the bytes that were written
+)
+
+// WithKind tags err with a kind, which KindOf returns. If err is nil, WithKind returns nil.
+func WithKind(k Kind, err error) error { return base.WithKind(k, err) }
+
+// KindOf returns the outermost kind in err's chain, or Internal if there is none.
+func KindOf(err error) Kind { return base.KindOf(err) }
+
+// Permanent marks an error from a sink's Publish method as not retryable, so that it stops the job at once.
+func Permanent(err error) error { return WithKind(Invalid, err) }

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/plan"
 )
 
@@ -172,4 +173,127 @@ func Unique(columns ...string) SourceOption {
 			j.problem(n.At, "Unique of %q has no columns", n.Name)
 		}
 	}
+}
+
+// AsOfJoin is a temporal join. It matches each row of k with the latest row of other that has the
+// same key and an equal or earlier event time, such as the price at the time of a trade:
+//
+//	trades.KeyBy("symbol").AsOfJoin("priced", quotes.KeyBy("symbol"), sabot.Within(time.Minute),
+//		sabot.Columns(sabot.Col("symbol"), sabot.Col("amount"), sabot.Col("quotes.price")))
+//
+// Unmatched rows are dropped. Ties on event time go to the row with the greatest values, so the
+// result is deterministic. Output rows keep k's event time, are emitted once the watermark passes,
+// and are never retracted.
+//
+// [Columns] and [Names] work as in [Keyed.Join]. [Within] and [Between] limit the age of a match.
+// Without a limit, each key's latest row stays in state forever.
+func (k *Keyed) AsOfJoin(name string, other *Keyed, opts ...JoinOption) *Stream {
+	return k.asOf(plan.InnerJoin, name, other, opts)
+}
+
+// LeftAsOfJoin is like [Keyed.AsOfJoin], but keeps unmatched rows and pads them with nulls.
+func (k *Keyed) LeftAsOfJoin(name string, other *Keyed, opts ...JoinOption) *Stream {
+	return k.asOf(plan.LeftJoin, name, other, opts)
+}
+
+func (k *Keyed) asOf(how plan.JoinKind, name string, other *Keyed, opts []JoinOption) *Stream {
+	out := k.join(how, name, other, opts)
+	n, j := out.node(), out.job()
+	n.Kind = plan.KindAsOf
+	s := n.Join
+	if s.Where != nil || s.Window != nil || s.Keep != 0 {
+		j.problem(n.At, "the as-of join %q does not support Where, InWindow or KeepFor: filter its inputs, and limit "+
+			"the age of a match with Within", n.Name)
+	}
+	if s.Current {
+		j.problem(n.At, "the as-of join %q does not support CurrentRows: use Join or LeftJoin", n.Name)
+	}
+	if s.Within != nil {
+		if s.Within.Before < 0 || s.Within.After < 0 {
+			j.problem(n.At, "Between of the as-of join %q has a negative duration: it sets the maximum age of a match",
+				n.Name)
+		}
+		if s.Within.Before == 0 && s.Within.After > 0 {
+			j.problem(n.At, "the match of the as-of join %q is never later than its row: set the maximum age with "+
+				"Within (within: 1h in a job file)", n.Name)
+		}
+		s.Within.After = 0 // a match is never later
+	}
+	return out
+}
+
+// Lookup is an inner lookup join: it enriches each row with the matching rows of a table. Tables
+// come from [TableOf], [LookupFunc] or a connector.
+//
+//	countries := sabot.TableOf(file.Source{URL: "countries.csv"})
+//	orders.Lookup("countries", countries, sabot.On("country", "code"),
+//		sabot.Columns(sabot.Col("id"), sabot.Col("countries.name").As("country")))
+//
+// It emits one row per match, and null keys never match. [On] is required; [Columns], [Where] and
+// [Names] are optional. Expressions qualify a table column with the lookup's name, unless the
+// column name is unambiguous.
+func (s *Stream) Lookup(name string, table connectors.Table, opts ...JoinOption) *Stream {
+	return s.lookup(plan.InnerJoin, name, table, opts)
+}
+
+// LeftLookup is like [Stream.Lookup], but keeps unmatched rows and pads them with nulls.
+func (s *Stream) LeftLookup(name string, table connectors.Table, opts ...JoinOption) *Stream {
+	return s.lookup(plan.LeftJoin, name, table, opts)
+}
+
+func (s *Stream) lookup(how plan.JoinKind, name string, table connectors.Table, opts []JoinOption) *Stream {
+	j := s.job()
+	out, n := s.then(plan.KindLookup, name, table)
+	n.Lookup = &plan.LookupSpec{How: how}
+	n.Join = &plan.JoinSpec{How: how, Names: [2]string{j.nameOf(s), n.Name}}
+	for _, o := range opts {
+		o(j, n)
+	}
+	options := n.Join
+	n.Join = nil
+	if options.Within != nil || options.Window != nil || options.Keep != 0 {
+		j.problem(n.At, "the lookup %q does not support time bounds: remove Within, Between, InWindow and KeepFor "+
+			"(within, window and keep in a job file)", n.Name)
+	}
+	if len(n.Lookup.On) == 0 {
+		j.problem(n.At, "%q needs a lookup key: add On(column, tableColumn)", n.Name)
+	}
+	if whole, ok := table.(connectors.WholeTable); table == nil || (ok && whole.Source == nil) {
+		j.problem(n.At, "the table of %q is nil", n.Name)
+	} else if ok {
+		n.Lookup.Identity = connectors.OfSource(whole.Source).Location
+	}
+	n.Lookup.Names, n.Lookup.Where, n.Lookup.Select = options.Names, options.Where, options.Select
+	return out
+}
+
+// On adds an equality between a stream column and a table column to a lookup. Repeat it for a
+// composite key.
+func On(column, ofTable string) JoinOption {
+	return func(j *Job, n *plan.Node) {
+		if n.Lookup == nil {
+			j.problem(n.At, "On applies only to lookups: the join %q takes its keys from KeyBy", n.Name)
+			return
+		}
+		n.Lookup.On = append(n.Lookup.On, plan.On{Column: column, Table: ofTable})
+	}
+}
+
+// TableOption configures [TableOf].
+type TableOption func(*connectors.WholeTable)
+
+// TableLimit limits the memory, in bytes, for the table columns that the job uses. The job stops if
+// the table is larger. The default is 256 MiB.
+func TableLimit(bytes int64) TableOption {
+	return func(t *connectors.WholeTable) { t.MaxBytes = bytes }
+}
+
+// TableOf turns a bounded source into a lookup table. Each process loads the columns that it needs
+// into memory at the first lookup. Changes to the source take effect when the job restarts.
+func TableOf(s connectors.Source, opts ...TableOption) connectors.Table {
+	t := connectors.WholeTable{Source: s, MaxBytes: connectors.DefaultTableBytes}
+	for _, o := range opts {
+		o(&t)
+	}
+	return t
 }

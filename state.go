@@ -3,6 +3,7 @@ package sabot
 import (
 	"fmt"
 	"iter"
+	"slices"
 	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -242,3 +243,253 @@ func (m *MapHandle[K, V]) Len() int { return m.len() }
 
 // All iterates over the entries in no particular order. The loop may remove the current entry.
 func (m *MapHandle[K, V]) All() iter.Seq2[K, V] { return m.all }
+
+// List is keyed state that holds elements in append order.
+//
+// It is stored as a map from sequence number to element, so Append takes constant time. With a TTL,
+// elements expire individually, and the indices of later elements shift down.
+type List[T any] struct {
+	items *MapHandle[int64, T]
+	// next is the next sequence number. It is needed only with a TTL, which leaves gaps, and is
+	// refreshed whenever an element is. Without a TTL, the next number is the length.
+	next *Value[int64]
+	keys []int64 // scratch space for numbers
+}
+
+// NewList declares list state. See [NewValue] for p, name and T. With a TTL, it also reserves the
+// name name + ".next".
+func NewList[T any](p declarer, name string, opts ...StateOption) *List[T] {
+	d := newStateDecl(name, plan.ListState, opts)
+	l := &List[T]{items: mapOf[int64, T](p.declare(name), d)}
+	if d.TTL > 0 {
+		n := d
+		n.Name, n.Kind = name+".next", plan.ValueState
+		l.next = valueOf[int64](p.declare(n.Name), n)
+	}
+	return l
+}
+
+// Append adds an element at the end.
+func (l *List[T]) Append(v T) {
+	if l.next == nil {
+		l.items.Put(int64(l.items.Len()), v)
+		return
+	}
+	n, ok := l.next.Get()
+	if !ok {
+		l.items.Clear() // every element has expired, so numbers can start at 0 again
+	}
+	l.items.Put(n, v)
+	l.next.Put(n + 1)
+}
+
+// AppendAll adds elements at the end, in the given order.
+func (l *List[T]) AppendAll(vs ...T) {
+	for _, v := range vs {
+		l.Append(v)
+	}
+}
+
+// Put replaces the elements of the list.
+func (l *List[T]) Put(vs ...T) {
+	l.Clear()
+	l.AppendAll(vs...)
+}
+
+// Get returns element i, or false if i is out of range. With a TTL, it scans the whole list.
+func (l *List[T]) Get(i int) (v T, ok bool) {
+	if l.next == nil {
+		return l.items.Get(int64(i))
+	}
+	keys := l.numbers()
+	if i >= 0 && i < len(keys) {
+		v, ok = l.items.Get(keys[i])
+	}
+	l.keys = keys
+	return v, ok
+}
+
+// Len returns the number of elements. With a TTL, it takes linear time.
+func (l *List[T]) Len() int {
+	if l.next == nil {
+		return l.items.Len()
+	}
+	if _, ok := l.next.Get(); !ok {
+		return 0
+	}
+	n := 0
+	for range l.items.All() {
+		n++
+	}
+	return n
+}
+
+// All iterates over the elements in order, with their indexes. It does not yield elements
+// appended during the iteration. After a Clear or Put during the iteration, it continues with the
+// new elements.
+func (l *List[T]) All() iter.Seq2[int, T] {
+	return func(yield func(int, T) bool) {
+		if l.next == nil {
+			for i := range l.items.Len() {
+				if v, ok := l.items.Get(int64(i)); !ok || !yield(i, v) {
+					return
+				}
+			}
+			return
+		}
+		keys := l.numbers()
+		for i, k := range keys {
+			if v, ok := l.items.Get(k); !ok || !yield(i, v) {
+				break
+			}
+		}
+		l.keys = keys
+	}
+}
+
+// numbers returns the sorted sequence numbers of the live elements. It takes ownership of l.keys,
+// so that a nested call cannot overwrite the result. The caller puts the slice back.
+func (l *List[T]) numbers() []int64 {
+	keys := l.keys[:0]
+	l.keys = nil
+	if _, ok := l.next.Get(); !ok {
+		return keys
+	}
+	for k := range l.items.All() {
+		keys = append(keys, k)
+	}
+	slices.Sort(keys)
+	return keys
+}
+
+// Clear removes all elements.
+func (l *List[T]) Clear() {
+	l.items.Clear()
+	if l.next != nil {
+		l.next.Clear()
+	}
+}
+
+// Reducing is keyed state that combines all added values into one.
+type Reducing[T any] struct {
+	value  *Value[T]
+	reduce func(a, b T) T
+}
+
+// NewReducing declares reducing state. The first added value is stored as is. After that, reduce
+// receives the current value a and the added value b, and returns the new value. See [NewValue] for
+// p, name and T.
+func NewReducing[T any](p declarer, name string, reduce func(a, b T) T, opts ...StateOption) *Reducing[T] {
+	h := p.declare(name)
+	if reduce == nil {
+		panic(setupError{fmt.Sprintf("state %q: the function is nil", name)})
+	}
+	return &Reducing[T]{valueOf[T](h, newStateDecl(name, plan.ReducingState, opts)), reduce}
+}
+
+// Add combines v with the current value.
+func (r *Reducing[T]) Add(v T) {
+	if old, ok := r.value.Get(); ok {
+		v = r.reduce(old, v)
+	}
+	r.value.Put(v)
+}
+
+// Get returns the combined value; ok is false if nothing has been added.
+func (r *Reducing[T]) Get() (v T, ok bool) { return r.value.Get() }
+
+// Clear removes the value.
+func (r *Reducing[T]) Clear() { r.value.Clear() }
+
+// Aggregator defines a user aggregate for [Custom] and [NewAggregating]. Add and Result are
+// required. Lanes call the functions concurrently, but never on the same accumulator.
+type Aggregator[In, Acc, Out any] struct {
+	New    func() Acc // returns an empty accumulator; if nil, the zero value is used
+	Add    func(Acc, In) Acc
+	Result func(Acc) Out
+
+	// Merge and Remove are used only by Custom. Merge combines two accumulators. It may modify and
+	// return a, but not b, which other windows may share. Remove is the inverse of Add.
+	Merge  func(a, b Acc) Acc
+	Remove func(Acc, In) Acc
+}
+
+// Aggregating is keyed state that holds an accumulator.
+type Aggregating[In, Acc, Out any] struct {
+	acc *Value[Acc]
+	agg Aggregator[In, Acc, Out]
+}
+
+// NewAggregating declares aggregating state. Only the accumulator is stored, so Acc must be a type
+// that [NewValue] accepts. In and Out may be any types.
+func NewAggregating[In, Acc, Out any](p declarer, name string, agg Aggregator[In, Acc, Out],
+	opts ...StateOption) *Aggregating[In, Acc, Out] {
+	h := p.declare(name)
+	if agg.Add == nil || agg.Result == nil {
+		panic(setupError{fmt.Sprintf("state %q: the aggregator needs Add and Result", name)})
+	}
+	if agg.New == nil {
+		agg.New = func() (a Acc) { return a }
+	}
+	return &Aggregating[In, Acc, Out]{valueOf[Acc](h, newStateDecl(name, plan.AggregatingState, opts)), agg}
+}
+
+// Add adds a value to the aggregate.
+func (a *Aggregating[In, Acc, Out]) Add(v In) {
+	acc, ok := a.acc.Get()
+	if !ok {
+		acc = a.agg.New()
+	}
+	a.acc.Put(a.agg.Add(acc, v))
+}
+
+// Get returns the result. If nothing has been added, it is the zero value and ok is false.
+func (a *Aggregating[In, Acc, Out]) Get() (out Out, ok bool) {
+	acc, ok := a.acc.Get()
+	if ok {
+		out = a.agg.Result(acc)
+	}
+	return out, ok
+}
+
+// Clear removes the accumulator.
+func (a *Aggregating[In, Acc, Out]) Clear() { a.acc.Clear() }
+
+// Counter is keyed state that holds an int64. A counter at 0 uses no storage.
+type Counter struct {
+	value *Value[int64]
+	name  string
+	fail  func(error)
+}
+
+// NewCounter declares a counter. See [NewValue] for p and name.
+func NewCounter(p declarer, name string, opts ...StateOption) *Counter {
+	return &Counter{valueOf[int64](p.declare(name), newStateDecl(name, plan.CounterState, opts)), name, p.fail}
+}
+
+// Inc adds 1.
+func (c *Counter) Inc() { c.Add(1) }
+
+// Add adds n, which may be negative. On overflow, the current handler call fails as if it had
+// returned an error: its effects are rolled back and the row becomes a dead letter.
+func (c *Counter) Add(n int64) {
+	old, _ := c.value.Get()
+	sum := old + n
+	switch {
+	case (sum > old) != (n > 0) && n != 0:
+		c.fail(fmt.Errorf("the counter %q overflows int64: %d + %d", c.name, old, n))
+	case sum == 0:
+		c.value.Clear()
+	default:
+		c.value.Put(sum)
+	}
+}
+
+// Get returns the count.
+func (c *Counter) Get() int64 {
+	n, _ := c.value.Get()
+	return n
+}
+
+// Clear sets the counter to 0.
+func (c *Counter) Clear() { c.value.Clear() }
