@@ -56,7 +56,7 @@ func TestHeavyPackagesAreOptIn(t *testing.T) {
 	mustNotLink(t, []string{"./run", "./sabottest", "./connectors/...", "./examples/..."},
 		"gocloud.dev", "cloud.google.com/go/storage", "cloud.google.com/go/auth", "github.com/Azure/",
 		module+"/objstore/gcs", module+"/objstore/azure")
-	packages := []string{"./run", "./sabottest", "./sql/...", "./jobfile", "./examples/..."}
+	packages := []string{"./run", "./sabottest", "./sqljob/...", "./internal/sql/...", "./jobfile", "./examples/..."}
 	connectors, _ := filepath.Glob("connectors/*/options.go")
 	if len(connectors) == 0 {
 		t.Fatal("found no connectors")

@@ -22,33 +22,49 @@ var layers = []struct {
 	name     string
 	packages []string
 }{
-	{"base", []string{"internal/base", "internal/base/clock", "internal/base/memlimit", "internal/base/redirect", "docs",
-		"connectors/silence"}},
-	{"data", []string{"arrow", "internal/rows", "internal/expr", "internal/plan", "internal/parser", "connectors",
-		"internal/codec/changecodec", "internal/plan/eventtime", "internal/plan/mirror", "internal/plan/hybrid", "connectors/rowhash"}},
-	{"storage", []string{"checkpoint", "objstate", "objstore", "timers", "formats", "internal/codec/parquet",
-		"internal/codec", "internal/storage", "internal/storage/deadletter", "internal/storage/viewlog", "internal/storage/remotefile",
-		"internal/control/clientview"}},
-	{"operators", []string{"internal/edit", "internal/planner", "internal/operators", "internal/plan/udf", "internal/plan/outline"}},
-	{"runtime", []string{"internal/worker", "internal/coord", "test/engine/sim", "internal/control", "internal/control/telemetry",
-		"internal/worker/exchange", "internal/node/fanout", "internal/startup", "internal/startup/ownership", "internal/node",
-		"internal/control/verify", "internal/web", "view"}},
-	{"front ends", []string{"", "jobfile", "run", "connectors/", "sqljob", "internal/sql", "internal/cli",
-		"internal/sql/frontend"}},
+	{"base", []string{"internal/base", "docs", "connectors/silence"}},
+	{"data", []string{"arrow", "internal/rows", "internal/plan", "internal/expr", "internal/parser", "connectors",
+		"connectors/rowhash"}},
+	{"storage", []string{"checkpoint", "objstate", "objstore", "timers", "formats", "internal/storage", "internal/codec"}},
+	{"operators", []string{"internal/operators", "internal/planner", "internal/edit"}},
+	{"runtime", []string{"internal/coord", "internal/control", "internal/web", "internal/worker", "internal/startup",
+		"internal/node", "view"}},
+	{"front ends", []string{"", "jobfile", "run", "connectors/", "sqljob", "internal/sql", "internal/cli"}},
 	{"programs", []string{"cmd", "lambda", "examples", "sabottest", "bench", "localstack", "terraform", "test",
-		"internal/testutil", "internal/base/nosubstrait", "connectors/conntest", "connectors/all"}},
+		"internal/testutil", "connectors/conntest", "connectors/all",
+		"internal/base/nosubstrait"}}, // It changes a library for the whole process.
+}
+
+// internalOrder lists the folders of internal. Each may import only itself and those of earlier rows.
+var internalOrder = [][]string{
+	{"base"},
+	{"rows"},
+	{"plan"},
+	{"storage"},
+	{"expr", "coord"},
+	{"codec"},
+	{"parser"},
+	{"operators"},
+	{"control"},
+	{"planner", "web"},
+	{"edit"},
+	{"worker"},
+	{"sql"},
+	{"startup"},
+	{"node"},
+	{"cli"},
+	{"testutil"},
 }
 
 // restricted lists the packages that may import less than their layer allows. An entry covers subpackages.
 var restricted = map[string][]string{
 	// The coordinator handles manifests, never rows or state.
 	"internal/coord": {"internal/coord", "checkpoint", "objstore", "internal/storage", "internal/plan", "connectors",
-		"internal/base", "internal/base/clock"},
+		"internal/base"},
 	// An oracle that shared code with the engine would also share its bugs.
 	"internal/testutil/oracle": {"internal/testutil/oracle"},
 	// The job builder does not link the engine.
-	"": {"arrow", "internal/plan", "connectors", "internal/base", "internal/plan/udf", "internal/plan/mirror",
-		"internal/plan/outline", "internal/plan/hybrid"},
+	"": {"arrow", "internal/plan", "connectors", "internal/base"},
 }
 
 // operatorLibraries are the only packages in internal/operators that their siblings may import.
@@ -109,6 +125,38 @@ func layerOf(t *testing.T, pkg string) int {
 	return layer
 }
 
+// internalFolder returns the folder of internal that contains a package, and its row in internalOrder.
+// The row is -1 for any other package.
+func internalFolder(pkg string) (folder string, row int) {
+	for row, folders := range internalOrder {
+		for _, folder := range folders {
+			if within(pkg, "internal/"+folder) {
+				return folder, row
+			}
+		}
+	}
+	return "", -1
+}
+
+func TestFoldersOfInternal(t *testing.T) {
+	entries, err := os.ReadDir("internal")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, entry := range entries {
+		dir := "internal/" + entry.Name()
+		if _, row := internalFolder(dir); row < 0 {
+			t.Errorf("%s is not in internalOrder: move it into one of those folders", dir)
+		}
+		if _, err := os.Stat(dir + "/README.md"); err != nil {
+			t.Errorf("%s needs a README.md that says what belongs there", dir)
+		}
+		if _, err := os.Stat(entry.Name()); err == nil {
+			t.Errorf("%s repeats the name of a top-level folder", dir)
+		}
+	}
+}
+
 // Dependencies point in one direction.
 func TestImportGraph(t *testing.T) {
 	for _, p := range packages(t) {
@@ -120,6 +168,10 @@ func TestImportGraph(t *testing.T) {
 			imported := strings.TrimPrefix(strings.TrimPrefix(path, module), "/")
 			if from, to := layerOf(t, pkg), layerOf(t, imported); to > from {
 				t.Errorf("%s (%s) imports %s from a higher layer (%s)", p.ImportPath, layers[from].name, path, layers[to].name)
+			}
+			folder, row := internalFolder(pkg)
+			if other, otherRow := internalFolder(imported); row >= 0 && other != folder && otherRow >= row {
+				t.Errorf("%s imports %s, but %s does not precede %s in internalOrder", pkg, imported, other, folder)
 			}
 			for dir, allowed := range restricted {
 				if within(pkg, dir) && !slices.ContainsFunc(allowed, func(a string) bool { return within(imported, a) }) {
@@ -193,8 +245,7 @@ func TestImportsOfAGoJobExcludeSQL(t *testing.T) {
 		t.Fatalf("go list: %v\n%s", err, out)
 	}
 	for _, pkg := range strings.Fields(string(out)) {
-		isCompiler := within(pkg, module+"/internal/sql") && pkg != module+"/internal/parser"
-		if isCompiler || within(pkg, module+"/sqljob") || strings.Contains(pkg, "psql-wire") {
+		if within(pkg, module+"/internal/sql") || within(pkg, module+"/sqljob") || strings.Contains(pkg, "psql-wire") {
 			t.Errorf("a job without SQL links %s", pkg)
 		}
 	}
