@@ -78,7 +78,7 @@ func Reconnect[P any](all ...connectors.Reconnector) Option[P] {
 	return func(o *mainOptions[P]) { o.reconnectors = append(o.reconnectors, all...) }
 }
 
-// Queries enables the query tab of the job's web page. Pass session.QueryJob. The tab is opt-in because it
+// Queries enables the query tab of the job's web page. Pass querytab.Answer. The tab is opt-in because it
 // links the SQL planner.
 func Queries[P any](f view.QueryFunc) Option[P] {
 	return func(o *mainOptions[P]) { o.query = f }

@@ -9,7 +9,7 @@ import (
 )
 
 // QueryFunc answers a query from an untrusted client. It must reach nothing but the materialized views
-// of the job. A mistake in the query is an error of kind Invalid. Package session has the implementation;
+// of the job. A mistake in the query is an error of kind Invalid. Package querytab has the implementation;
 // the type exists so that programs without SQL need not link it.
 type QueryFunc func(context.Context, Query) (Answer, error)
 

@@ -19,7 +19,7 @@ const (
 )
 
 var errNoQueries = &failure{http.StatusNotImplemented, "this program was built without SQL: open the page with " +
-	"sabot ui --bucket URL, or pass sql.QueryJob to run.Queries in the options of run.Main"}
+	"sabot ui --bucket URL, or pass querytab.Answer to run.Queries in the options of run.Main"}
 
 // query answers ?sql=. Without it, the reply only shows that queries are available.
 func (s *Server) query(r *http.Request) (any, error) {

@@ -9,13 +9,13 @@ import (
 	"github.com/sabot-stream/sabot/connectors/all"
 	"github.com/sabot-stream/sabot/examples"
 	_ "github.com/sabot-stream/sabot/internal/base/nosubstrait" // for a fast start
-	"github.com/sabot-stream/sabot/internal/sql/session"
 	"github.com/sabot-stream/sabot/jobfile"
 	"github.com/sabot-stream/sabot/lambda"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/azure"
 	"github.com/sabot-stream/sabot/objstore/gcs"
 	"github.com/sabot-stream/sabot/run"
+	"github.com/sabot-stream/sabot/run/querytab"
 	"github.com/sabot-stream/sabot/run/tracing"
 )
 
@@ -32,7 +32,7 @@ func Options(about string) []run.Option[Flags] {
 		run.About[Flags](about),
 		run.Buckets[Flags](Buckets()...),
 		run.Reconnect[Flags](all.Reconnectors()...),
-		run.Queries[Flags](session.QueryJob),
+		run.Queries[Flags](querytab.Answer),
 		run.Tracing[Flags](tracing.New),
 	}
 }
