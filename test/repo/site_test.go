@@ -45,12 +45,12 @@ func TestSearchRanksGuidesFirst(t *testing.T) {
 		t.Fatalf("run the hooks: %v\n%s", err, out)
 	}
 	for name, page := range pages {
-		if isDecision := strings.HasPrefix(name, "adr/"); page.Exclude != isDecision {
+		if isDecision := strings.HasPrefix(name, "internals/adr/"); page.Exclude != isDecision {
 			t.Errorf("%s: exclude is %t, want %t", name, page.Exclude, isDecision)
 		}
 	}
-	reference, internals := pages["guarantees.md"].Boost, pages["architecture.md"].Boost
-	for _, name := range []string{"client-views.md", "connectors/kafka.md"} {
+	reference, internals := pages["reference/guarantees.md"].Boost, pages["internals/architecture.md"].Boost
+	for _, name := range []string{"write/client-views.md", "connectors/kafka.md"} {
 		if guide := pages[name].Boost; guide <= reference || reference <= internals {
 			t.Errorf("%s, the reference and the internals have the boosts %v, %v and %v, which must descend",
 				name, guide, reference, internals)
