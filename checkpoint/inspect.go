@@ -2,6 +2,7 @@ package checkpoint
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/sabot-stream/sabot/checkpoint/pb"
@@ -139,20 +140,50 @@ func Summarize(manifest *pb.Manifest) *Summary {
 // TableSize is the size of a table in all segments. Rows counts puts and deletes.
 type TableSize struct{ Bytes, Rows int64 }
 
+// segmentAddress identifies a segment, which several partitions may reference.
+type segmentAddress struct {
+	object uint32
+	offset int64
+}
+
 // TableSizes returns the size of each state table, counting shared segments once.
 func TableSizes(manifest *pb.Manifest) map[string]TableSize {
-	type segment struct {
-		object uint32
-		offset int64
-	}
-	seen, out := map[segment]bool{}, map[string]TableSize{}
+	seen, out := map[segmentAddress]bool{}, map[string]TableSize{}
 	for _, r := range References(manifest) {
-		if at := (segment{r.Object, r.Offset}); !seen[at] {
+		if at := (segmentAddress{r.Object, r.Offset}); !seen[at] {
 			seen[at] = true
 			out[r.Table] = TableSize{out[r.Table].Bytes + r.Length, out[r.Table].Rows + r.Rows}
 		}
 	}
 	return out
+}
+
+// CompactedRows returns the rows in the oldest sorted runs of each operator's tables, by the name of
+// the operator. Unlike TableSizes, it does not rise with updates and fall with each compaction, but it
+// omits the rows that were added since the last full compaction.
+func CompactedRows(manifest *pb.Manifest) map[string]int64 {
+	counted, byTable := map[segmentAddress]bool{}, map[string]int64{}
+	for _, stage := range manifest.GetStages() {
+		for _, p := range stage.Partitions {
+			oldest := map[string][]*pb.Reference{}
+			for _, r := range p.Refs {
+				overlaps := func(older *pb.Reference) bool { return older.Lo < r.Hi && r.Lo < older.Hi }
+				if slices.ContainsFunc(oldest[r.Table], overlaps) {
+					continue
+				}
+				oldest[r.Table] = append(oldest[r.Table], r)
+				if at := (segmentAddress{r.Object, r.Offset}); !counted[at] {
+					counted[at] = true
+					byTable[r.Table] += r.Rows
+				}
+			}
+		}
+	}
+	rows := map[string]int64{}
+	for _, t := range manifest.GetTables() {
+		rows[t.Operator] += byTable[t.Name]
+	}
+	return rows
 }
 
 // StateBytes returns the size of the keyed state.

@@ -38,6 +38,7 @@ type term struct {
 	flags  startup.Flags
 	start  startup.Start
 	driver *coord.Driver
+	growth *growthWatch
 	// ended gets the last manifest of a term without an error, before its companions stop. It may be nil.
 	ended func(*pb.Manifest)
 }
@@ -48,7 +49,6 @@ func (l *leader) newTerm(flags startup.Flags, start startup.Start, tune func(*co
 	h := l.host
 	l.hasRequests.Store(start.MoreRequests)
 	opt := coord.Options{
-		Committed:   h.observer.committed,
 		Discoveries: l.discoveries(flags, start.Plan, start.Manifest),
 		Replan:      start.MoreRequests,
 		UntilIdle:   flags.UntilIdle,
@@ -64,6 +64,13 @@ func (l *leader) newTerm(flags startup.Flags, start startup.Start, tune func(*co
 		Outage:      h.activity.watch.Outage,
 		Requests:    h.activity.watch.Calls,
 	}
+	growth := newGrowthWatch(start.Graph.Plan, start.Manifest, h.Notice)
+	opt.Committed = func(manifest *pb.Manifest, snapshots []*pb.SnapshotTimes, at time.Time) {
+		growth.observe(manifest)
+		if h.observer.committed != nil {
+			h.observer.committed(manifest, snapshots, at)
+		}
+	}
 	if !flags.Drain { // it cannot change the plan
 		opt.Containment = startup.Containment{Plan: start.Graph.Plan}
 	}
@@ -78,7 +85,7 @@ func (l *leader) newTerm(flags startup.Flags, start startup.Start, tune func(*co
 	h.activity.driver.Store(driver)
 	h.activity.syncs.Begin(driver, start.Manifest.Run)
 	h.activity.started.Store(true)
-	return term{flags: flags, start: start, driver: driver}
+	return term{flags: flags, start: start, driver: driver, growth: growth}
 }
 
 // run runs a term until the job finishes, fails or is stopped. The companions run concurrently,
@@ -99,6 +106,7 @@ func (l *leader) run(ctx context.Context, t term, companions ...func(context.Con
 
 	last, err := t.driver.Run(work, t.start.Manifest, t.start.Last.Version)
 	cause := context.Cause(work)
+	t.growth.observe(last) // A compaction may have followed the last snapshot.
 	if err == nil && t.ended != nil {
 		t.ended(last)
 	}

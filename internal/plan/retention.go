@@ -65,7 +65,8 @@ func (p *Plan) StateWarning(n *Node) string {
 		return fmt.Sprintf("%s. To free each %s once the watermark has passed it, group by window_start of "+
 			"tumble(TABLE, '1 %s')", text, period, period)
 	case expirable:
-		return text + ". To forget old keys, put SET state_ttl = '30 days' before the statement"
+		return text + ". To forget old keys, put SET state_ttl = '30 days' before the statement. " +
+			"That changes the result: a forgotten key starts over if it returns"
 	}
 	return text
 }

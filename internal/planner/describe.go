@@ -107,21 +107,15 @@ func (g *Graph) resultsOf(n *Node) (labels []string) {
 	return labels
 }
 
-// StateWarnings returns the distinct results of plan.Plan.StateWarning for all nodes.
-func (g *Graph) StateWarnings() (warnings []string) {
-	for _, n := range g.Nodes {
-		if w := g.Plan.StateWarning(n.Spec); w != "" && !slices.Contains(warnings, w) {
-			warnings = append(warnings, w)
-		}
-	}
-	return warnings
-}
-
-// StateNotes returns a line for each of the StateWarnings.
+// StateNotes returns a line for each distinct result of plan.Plan.StateWarning.
 func (g *Graph) StateNotes() string {
 	var b strings.Builder
-	for _, w := range g.StateWarnings() {
-		fmt.Fprintf(&b, "warning: %s\n", w)
+	seen := map[string]bool{}
+	for _, n := range g.Nodes {
+		if w := g.Plan.StateWarning(n.Spec); w != "" && !seen[w] {
+			seen[w] = true
+			fmt.Fprintf(&b, "warning: %s\n", w)
+		}
 	}
 	return b.String()
 }

@@ -24,11 +24,6 @@ func (a *attempt) newRun(run string) error {
 	}
 	a.then(CheckSinks)
 	a.warnUnbounded(graph)
-	if a.Plan.Script != nil { // other jobs name their stateful operators themselves
-		for _, warning := range graph.StateWarnings() {
-			a.thenNotice("Warning: %s.", warning)
-		}
-	}
 	manifest, err := a.freshManifest(last, graph, run)
 	if err != nil {
 		return err

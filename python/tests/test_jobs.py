@@ -8,8 +8,6 @@ from pathlib import Path
 import pytest
 import sabot_stream as sabot
 
-pytestmark = pytest.mark.filterwarnings("ignore:the state of GROUP BY")
-
 FAST = {"checkpoint": "50ms", "partitions": 4}
 
 
@@ -19,8 +17,7 @@ def rows(table):
 
 def test_run_and_resume(db, sell, capsys):
     sell("north,100", "south,50")
-    with pytest.warns(sabot.Warning, match="can grow forever"):
-        job = db.run("shop.sql", until_idle=True)
+    job = db.run("shop.sql", until_idle=True)
     assert (job.name, job.rows_read, job.running) == ("shop", 2, False)
     assert repr(job) == f"<Job shop, checkpoint {job.checkpoint}, rows read: 2, ended>"
     assert "Read all available input" in capsys.readouterr().err

@@ -170,8 +170,8 @@ func TestAnEditOfTheTTLKeepsTheState(t *testing.T) {
 
 func TestATTLCanBeAddedAndRemoved(t *testing.T) {
 	j := newTTLJob(t, appendTo("out", "/**/", "select distinct k from e"))
-	if said := j.play(0, "a,1"); !strings.Contains(said, `DISTINCT in the INSERT into "out" can grow forever`) {
-		t.Errorf("the first run does not warn:\n%s", said)
+	if said := j.play(0, "a,1"); strings.Contains(said, "Warning") {
+		t.Errorf("a run with little state warns:\n%s", said)
 	}
 	j.Edit("/**/", ", state_ttl = '1 day'")
 	j.play(1, "a,1", "b,1")
