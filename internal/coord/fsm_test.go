@@ -130,6 +130,24 @@ func TestMachineSteadySnapshots(t *testing.T) {
 	r.want("snapshot 3 gen=1")
 }
 
+func TestRatesIncludeTheTimeOfCommits(t *testing.T) {
+	r := newRig(t)
+	r.register()
+	for n := int64(1); n <= 3; n++ {
+		r.progress(&pb.Progress{Rows: 100 * n})
+		r.wait(time.Second)
+		r.m.Step("w", &pb.FromWorker{Message: &pb.FromWorker_Report{Report: r.fit(uint64(n), 100*n)}}, r.now)
+		r.act(false)
+		r.now = r.now.Add(time.Second)
+		r.m.CommitDone(r.now)
+		r.act(true)
+	}
+	last := r.m.manifest.History.Samples[2]
+	if took := time.Duration(last.ToUs-last.FromUs) * time.Microsecond; last.RowsIn != 100 || took != 2*time.Second {
+		t.Errorf("the last sample has %d rows in %s, want 100 in 2s", last.RowsIn, took)
+	}
+}
+
 func TestMachineEndOfInput(t *testing.T) {
 	r := newRig(t)
 	r.register()

@@ -30,7 +30,8 @@ func (m *Machine) record(body *pb.Manifest, c *commitInFlight, now time.Time) {
 			o.Busy = max(o.Busy, l.Busy)
 		}
 	}
-	checkpoint.Record(body, m.manifest, o, m.lastCommit, now)
+	// Rows arrive during a commit too, so a sample that began after it would overstate their rate.
+	checkpoint.Record(body, m.manifest, o, m.lastCommit.Add(-m.commitTook), now)
 }
 
 // timesOf returns the durations of a snapshot with the name of its worker, or nil if the report has
