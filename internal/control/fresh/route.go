@@ -53,7 +53,10 @@ func (j *job) call(r request) (Reply, error) {
 	c := &j.caller
 	isWaking := c.location != nil && c.location.Wake != "" && c.location.Leader.Owner == ""
 	isExpired := isWaking && j.client.clock.Now().Sub(c.located) > wakeLifetime
-	if c.outdated.Swap(false) || isExpired {
+	// A private bucket has no lease, so no call fails when its leader ends. Only a new location can
+	// tell whether the job has failed.
+	hasEnded := c.location != nil && !isWaking && c.location.Leader.Owner == "" && serverInProcess(*c.location) == nil
+	if c.outdated.Swap(false) || isExpired || hasEnded {
 		c.location = nil
 	}
 	if c.location == nil {
