@@ -11,9 +11,7 @@ func TestCacheTakesMostOfTheDisk(t *testing.T) {
 	dir := t.TempDir()
 	prepared := func(size int64) int64 {
 		f := function{opt: run.Options{CacheDir: dir, CacheSize: size}}
-		if err := f.prepare(); err != nil {
-			t.Fatal(err)
-		}
+		f.prepare()
 		return f.opt.CacheSize
 	}
 	free, err := diskcache.Available(dir)

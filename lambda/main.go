@@ -75,28 +75,16 @@ func (f *function) configure(ctx context.Context) (err error) {
 	if f.job, f.opt, err = f.parse(); err != nil {
 		return err
 	}
-	if err := cmp.Or(f.prepare(), configureSchedule(&f.opt), configureTasks(ctx, &f.opt)); err != nil {
+	f.prepare()
+	if err := cmp.Or(configureSchedule(&f.opt), configureTasks(ctx, &f.opt)); err != nil {
 		return err
 	}
 	f.configured = time.Now().Round(0) // the monotonic clock may stop while the function is frozen
 	return nil
 }
 
-// prepare rejects one-time flags, and derives defaults from the function's memory size.
-func (f *function) prepare() error {
-	if f.opt.Fresh {
-		return sabot.WithKind(sabot.Invalid, errors.New("SABOT_FRESH would start the job over at each invocation: "+
-			"remove it, and request a single fresh start with sabot repair JOB --fresh"))
-	}
-	if len(f.opt.Resnapshot) > 0 {
-		return sabot.WithKind(sabot.Invalid, errors.New("SABOT_RESNAPSHOT would read the table again at each invocation: "+
-			"remove it, and request a single snapshot with sabot repair JOB --resnapshot "+
-			strings.Join(f.opt.Resnapshot, ",")))
-	}
-	if len(f.opt.Rebuild) > 0 {
-		return sabot.WithKind(sabot.Invalid, errors.New("SABOT_REBUILD would build the view again at each invocation: "+
-			"remove it, and request a single build with sabot repair JOB --rebuild "+strings.Join(f.opt.Rebuild, ",")))
-	}
+// prepare derives defaults from the function's memory size.
+func (f *function) prepare() {
 	f.opt.Plans = &f.plans
 	if f.opt.CacheDir == "" {
 		f.opt.CacheDir = filepath.Join(os.TempDir(), "sabot") // only /tmp is writable, and HOME is not set
@@ -113,7 +101,6 @@ func (f *function) prepare() error {
 	}
 	notices := slog.New(slog.NewJSONHandler(os.Stderr, &slog.HandlerOptions{ReplaceAttr: secret.RedactAttr}))
 	f.opt.Notice = func(text string) { notices.Info(text) }
-	return nil
 }
 
 // serve handles invocations until shutdown. Lambda sends SIGTERM 500 ms ahead, which gives a

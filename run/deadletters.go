@@ -3,7 +3,6 @@ package run
 import (
 	"cmp"
 	"context"
-	"errors"
 	"io"
 	"slices"
 
@@ -36,9 +35,7 @@ func executeDeadLetters(ctx context.Context, command jobcmd.Command, o Options, 
 	case jobcmd.ShowLetters:
 		return letters.Show(ctx, stdout, s, c.Filter, c.IDs)
 	}
-	if o.Fresh || o.Drain {
-		return sabot.WithKind(sabot.Invalid, errors.New("a replay continues the current run: omit --fresh and --drain"))
-	}
+	o.Drain = false // it may stem from a variable that is meant for the run command
 	if was, err := startup.CommittedPlan(s.Manifest); err != nil {
 		return err
 	} else if resolved, err := (*outline.Job)(job).Attach(was); err == nil { // otherwise the job has changed, and Run decides

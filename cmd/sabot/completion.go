@@ -3,11 +3,13 @@ package main
 import (
 	"fmt"
 	"os"
+	"slices"
 
 	"github.com/alecthomas/kong"
 	kongcompletion "github.com/jotaen/kong-completion"
 
 	"github.com/sabot-stream/sabot/internal/cli/command"
+	"github.com/sabot-stream/sabot/internal/cli/jobcmd"
 )
 
 type completionCmd struct {
@@ -41,6 +43,9 @@ func complete() (code int) {
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "error:", err)
 		return 1
+	}
+	for _, c := range parser.Model.Leaves(true) {
+		c.Flags = slices.DeleteFunc(c.Flags, func(f *kong.Flag) bool { return !jobcmd.Reads(c.Name, f) })
 	}
 	kongcompletion.Register(parser, kongcompletion.WithExitFunc(func(c int) { code = max(code, c) }))
 	return code

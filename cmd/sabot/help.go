@@ -4,6 +4,8 @@ import (
 	"slices"
 
 	"github.com/alecthomas/kong"
+
+	"github.com/sabot-stream/sabot/internal/cli/jobcmd"
 )
 
 const about = `Sabot keeps the results of SQL up to date, with its state in a bucket.
@@ -13,6 +15,7 @@ A command's first argument names the job, by its file or by its name: sabot stat
 // printHelp is a kong.HelpPrinter that lists only one level of commands.
 func printHelp(options kong.HelpOptions, k *kong.Context) error {
 	tidyForHelp(k.Model.Node)
+	jobcmd.HideUnread(k)
 	options.NoExpandSubcommands = true
 	return kong.DefaultHelpPrinter(options, k)
 }

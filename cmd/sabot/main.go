@@ -20,9 +20,12 @@ import (
 )
 
 type cli struct {
-	Init initCmd `cmd:"" group:"Get started" help:"Create a project with a job and a test, for sample data or a database."`
-	Run  runCmd  `cmd:"" group:"Get started" help:"Run a job in this process: sabot run job.sql."`
-	SQL  sqlCmd  `cmd:"" name:"sql" group:"Get started" help:"Run SQL, open a SQL shell, or serve Postgres clients."`
+	Init   initCmd   `cmd:"" group:"Everyday" help:"Create a project with a job and a test, for sample data or a database."`
+	Run    runCmd    `cmd:"" group:"Everyday" help:"Run a job in this process: sabot run job.sql."`
+	SQL    sqlCmd    `cmd:"" name:"sql" group:"Everyday" help:"Run SQL, open a SQL shell, or serve Postgres clients."`
+	Status statusCmd `cmd:"" group:"Everyday" help:"Show the progress and health of a running or stopped job."`
+	UI     uiCmd     `cmd:"" name:"ui" group:"Everyday" help:"Show the jobs of a bucket in the browser."`
+	Stop   stopCmd   `cmd:"" group:"Everyday" help:"Stop a running job after a final checkpoint."`
 
 	Test    testCmd    `cmd:"" group:"Develop a job" help:"Test a SQL job without servers: sabot test job.sql job.slt."`
 	Preview previewCmd `cmd:"" group:"Develop a job" help:"Show the types and first rows of each step, and write nothing."`
@@ -30,9 +33,6 @@ type cli struct {
 	Plan    planCmd    `cmd:"" group:"Develop a job" help:"Show a job's graph or, with --diff, which state an edit keeps."`
 
 	Ls          lsCmd          `cmd:"" group:"Operate jobs" help:"List the jobs in a bucket."`
-	Status      statusCmd      `cmd:"" group:"Operate jobs" help:"Show the progress and health of a running or stopped job."`
-	UI          uiCmd          `cmd:"" name:"ui" group:"Operate jobs" help:"Show the jobs of a bucket in the browser."`
-	Stop        stopCmd        `cmd:"" group:"Operate jobs" help:"Stop a running job after a final checkpoint."`
 	Remove      removeCmd      `cmd:"" name:"rm" group:"Operate jobs" help:"Remove a job, and what it has created in other systems."`
 	Savepoint   savepointCmd   `cmd:"" group:"Operate jobs" help:"Create, list, restore and remove savepoints, or clone a job."`
 	DeadLetters deadLettersCmd `cmd:"" group:"Operate jobs" help:"List, show and replay the records that a job has rejected."`
@@ -41,7 +41,7 @@ type cli struct {
 	State   stateCmd   `cmd:"" group:"Examine and repair" help:"Read a job's keyed state."`
 	Fsck    fsckCmd    `cmd:"" group:"Examine and repair" help:"Verify a job's last checkpoint. Exit code 1 if it is damaged."`
 	Verify  verifyCmd  `cmd:"" group:"Examine and repair" help:"Compare mirrored tables with their destinations, and repair them."`
-	Repair  repairCmd  `cmd:"" group:"Examine and repair" help:"Ask a deployed job to take a new snapshot or to start over."`
+	Repair  repairCmd  `cmd:"" group:"Examine and repair" help:"Ask a job to take a new snapshot, rebuild a view or start over."`
 	Recover recoverCmd `cmd:"" group:"Examine and repair" help:"Restore the newest intact state of a damaged job, after confirmation."`
 
 	Coordinator coordinatorCmd `cmd:"" group:"Run a cluster" help:"Run a job's coordinator. Its workers are separate processes."`
@@ -92,7 +92,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	}
 	k, code := command.Parse(&cli{}, args, stdout, stderr, kong.Name("sabot"),
 		kong.Description(about), kong.Help(printHelp), kong.BindTo(ctx, (*context.Context)(nil)),
-		jobcmd.WithConfig())
+		jobcmd.WithConfig(), jobcmd.WithScopes())
 	if k == nil {
 		return code
 	}

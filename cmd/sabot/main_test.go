@@ -62,7 +62,7 @@ func TestCommandsOfAJob(t *testing.T) {
 		{"dead-letters ls other", 1, `has no job "other"`},
 		{"dead-letters ls other --job-file copy.yaml", 2, "two jobs"},
 		{"dead-letters ls twin --config config.yaml", 0, "in.csv"},
-		{"dead-letters replay copy.yaml --fresh", 2, "omit --fresh"},
+		{"dead-letters replay copy.yaml --fresh", 2, "does not take --fresh"},
 		{"recover", 0, "intact"},
 		{"recover copy.yaml --as other", 2, `job "other" has never run`},
 	} {

@@ -45,10 +45,10 @@ type repairCmd struct {
 	Own jobcmd.Repair `embed:""`
 }
 
-// Help names the flags that a request can have.
+// Help says when the job acts.
 func (repairCmd) Help() string {
-	return "It takes --resnapshot, --rebuild, --fresh, --existing-output and --allow-state-loss, and needs only the bucket. " +
-		"Without these flags, it shows the pending request."
+	return "It needs only the bucket. A running job acts within seconds, and the command prints the outcome. Otherwise " +
+		"the request stays pending until the next start. Without a request, it shows the latest ones."
 }
 
 // Run stores, shows or withdraws a request.

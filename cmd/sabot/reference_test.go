@@ -26,17 +26,15 @@ if the bucket has only one job. Commands that compile the job, such as ´run´ a
 cluster, pass ´--coordinator´.
 
 A flag can also be set by the environment variable beside it. The command line overrides the environment, which
-overrides a job's ´--config´ file. For tab completion, see [´sabot completion´](#sabot-completion).
+overrides a job's ´--config´ file. A command ignores the variables and entries of other commands. One-time actions such as
+´--fresh´ work only on the command line. For tab completion, see [´sabot completion´](#sabot-completion).
 `, "´", "`")
 
 var jobIntro = strings.ReplaceAll(`
 ## Commands of a job
 
-A job in Go is a binary of its own, with the commands that take the flags below: ´./myjob plan´. It takes no file.
+A job in Go is a binary of its own, with the commands that take ´--job-file´: ´./myjob plan´. It takes no file.
 The programs ´cmd/coordinator´ and ´cmd/worker´ take the same flags as ´sabot coordinator´ and ´sabot worker´.
-
-### Flags of every job command
-
 A job in Go has its own parameters in place of ´--job-file´, ´--example´ and ´--param´.
 `, "´", "`")
 
@@ -49,19 +47,14 @@ func TestReferenceIsCurrent(t *testing.T) {
 	b.WriteString(cliIntro)
 	tidyForHelp(parser.Model.Node)
 	var group string
-	var shared []*kong.Flag
 	for _, c := range parser.Model.Leaves(true) {
 		if title := c.ClosestGroup().Title; title != group {
 			group = title
 			fmt.Fprintf(&b, "\n## %s\n", group)
 		}
 		describeCommand(&b, c)
-		if c.Name == "run" {
-			shared = slices.DeleteFunc(slices.Clone(c.Flags), func(f *kong.Flag) bool { return !jobcmd.IsShared(f) })
-		}
 	}
 	b.WriteString(jobIntro)
-	flagTable(&b, shared)
 
 	const path = "../../docs/reference/cli.md"
 	if *update {
@@ -75,14 +68,11 @@ func TestReferenceIsCurrent(t *testing.T) {
 	}
 }
 
-// describeCommand writes the section of a command, without the flags of every job command.
+// describeCommand writes the section of a command.
 func describeCommand(b *strings.Builder, c *kong.Node) {
 	fmt.Fprintf(b, "\n### %s\n\n%s\n", c.FullPath(), prose(c.Help))
 	if c.Detail != "" {
 		fmt.Fprintf(b, "\n%s\n", c.Detail)
-	}
-	if jobcmd.IsJobCommand(c) {
-		b.WriteString("\nIt takes the [flags of every job command](#flags-of-every-job-command).\n")
 	}
 	if len(c.Positional) > 0 {
 		b.WriteString("\n| argument | meaning |\n|---|---|\n")
@@ -94,7 +84,7 @@ func describeCommand(b *strings.Builder, c *kong.Node) {
 	for n := c; n.Parent != nil; n = n.Parent {
 		flags = append(flags, n.Flags...)
 	}
-	flagTable(b, slices.DeleteFunc(flags, jobcmd.IsShared))
+	flagTable(b, slices.DeleteFunc(flags, func(f *kong.Flag) bool { return !jobcmd.Reads(c.Name, f) }))
 }
 
 func flagTable(b *strings.Builder, flags []*kong.Flag) {

@@ -57,7 +57,7 @@ func (o *output) String() string {
 // a temporary bucket and a short checkpoint interval.
 func NewChaosJob(t *testing.T, job string, args ...string) *ChaosJob {
 	v := &ChaosJob{t: t, job: job, Kills: *kills, Freezes: *freezes, random: rand.New(rand.NewPCG(1, 2))}
-	v.args = append([]string{"--bucket", filepath.Join(t.TempDir(), "state"), "--checkpoint", "50ms"}, args...)
+	v.args = append([]string{"--bucket", filepath.Join(t.TempDir(), "state")}, args...)
 	t.Cleanup(func() {
 		if t.Failed() {
 			t.Log(v.out.String())
@@ -71,6 +71,9 @@ func (v *ChaosJob) Start(more ...string) *exec.Cmd {
 	v.t.Helper()
 	cmd := exec.Command(os.Args[0], append(slices.Clone(v.args), more...)...)
 	cmd.Env = append(os.Environ(), JobVariable+"="+v.job)
+	if !slices.Contains(more, "worker") {
+		cmd.Args = slices.Insert(cmd.Args, 1, "--checkpoint", "50ms")
+	}
 	cmd.Stdout, cmd.Stderr = &v.out, &v.out
 	if err := cmd.Start(); err != nil {
 		v.t.Fatal(err)

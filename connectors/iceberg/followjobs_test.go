@@ -117,10 +117,10 @@ func TestAClusterFollows(t *testing.T) {
 	t.Parallel()
 	f, bucket, address := newFollowTrial(t), t.TempDir(), freeport.Must(t)
 	start := func(args ...string) *exec.Cmd {
-		return startProcess(t, "follow", append(args, "--bucket", bucket, "--in", f.In, "--out", f.Out, "--lease", "2s")...)
+		return startProcess(t, "follow", append(args, "--bucket", bucket, "--in", f.In, "--out", f.Out)...)
 	}
 	worker := func() *exec.Cmd { return start("worker", "--coordinator", address, "--rate", "1000") }
-	start("coordinator", "--listen", address, "--checkpoint", "50ms")
+	start("coordinator", "--listen", address, "--checkpoint", "50ms", "--lease", "2s")
 	workers := []*exec.Cmd{worker(), worker(), worker()}
 	tier.Wait(t, "the first snapshot", f.hasCaughtUp)
 	for i, style := range []deleteStyle{byPosition, byEquality, byCopy} {

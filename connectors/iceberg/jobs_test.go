@@ -272,11 +272,10 @@ func TestCluster(t *testing.T) {
 	t.Parallel()
 	j, bucket, address := lakeJob{t.TempDir(), 60_000}, t.TempDir(), freeport.Must(t)
 	start := func(args ...string) *exec.Cmd {
-		return startProcess(t, "lake", append(args, "--bucket", bucket, "--lake", j.Lake, "--rows", fmt.Sprint(j.Rows),
-			"--lease", "2s")...)
+		return startProcess(t, "lake", append(args, "--bucket", bucket, "--lake", j.Lake, "--rows", fmt.Sprint(j.Rows))...)
 	}
 	worker := func(rate string) *exec.Cmd { return start("worker", "--coordinator", address, "--rate", rate) }
-	coordinator := start("coordinator", "--listen", address, "--checkpoint", "100ms")
+	coordinator := start("coordinator", "--listen", address, "--checkpoint", "100ms", "--lease", "2s")
 	for _, old := range []*exec.Cmd{worker("100"), worker("100"), worker("100")} {
 		seen := j.outputs(t, "tally")
 		tier.Wait(t, "three outputs", func() bool { return j.outputs(t, "tally") >= seen+3 })

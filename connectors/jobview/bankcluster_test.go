@@ -130,7 +130,9 @@ func (c *cluster) spawn(args ...string) *process {
 	return p
 }
 
-func (c *cluster) lead() { c.coordinator = c.spawn("coordinator", "--listen", c.address) }
+func (c *cluster) lead() {
+	c.coordinator = c.spawn("coordinator", "--listen", c.address, "--checkpoint", "200ms")
+}
 func (c *cluster) join() {
 	c.workers = append(c.workers, c.spawn("worker", "--coordinator", c.address))
 }
@@ -215,7 +217,7 @@ func TestTransfersThroughThreeClusters(t *testing.T) {
 	for _, job := range jobs {
 		c := &cluster{bank: b, name: job, address: freeport.Must(t), log: t.Output()}
 		c.flags = []string{"--job", job, "--script", b.scripts[job], "--journal", changes.path, "--bucket", folder,
-			"--checkpoint", "200ms", "--lanes", "2", "--memory", "256MiB"}
+			"--lanes", "2", "--memory", "256MiB"}
 		clusters = append(clusters, c)
 	}
 

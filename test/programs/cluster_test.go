@@ -62,8 +62,8 @@ func newCluster(j *job, url string, params ...string) *cluster {
 // start starts a process with a role and a name. Its output goes to <name>.log.
 func (c *cluster) start(name, role string, flags ...string) {
 	c.t.Helper()
-	args := slices.Concat([]string{role, "--output", c.output(), "--bucket", c.url, "--log-level", "info", "--lease",
-		"2s"}, c.params, flags)
+	args := slices.Concat([]string{role, "--output", c.output(), "--bucket", c.url, "--log-level", "info"},
+		c.params, flags)
 	if c.input != "" {
 		args = append(args, "--input", c.input)
 	}
@@ -84,7 +84,7 @@ func (c *cluster) start(name, role string, flags ...string) {
 
 func (c *cluster) coordinator(i int, flags ...string) {
 	c.start(fmt.Sprint("coordinator-", i), "coordinator",
-		append([]string{"--listen", c.addrs[i], "--checkpoint", "200ms"}, flags...)...)
+		append([]string{"--listen", c.addrs[i], "--checkpoint", "200ms", "--lease", "2s"}, flags...)...)
 }
 
 func (c *cluster) worker(i int) {

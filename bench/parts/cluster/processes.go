@@ -25,6 +25,7 @@ type cluster struct {
 	dir        string   // folder of its logs and samples
 	url        string   // URL of its bucket
 	params     []string // flags with the parameters of the job
+	env        []string // options that only the coordinators or only the workers read
 	checkpoint time.Duration
 	addrs      []string // of the coordinators
 	procs      map[string]*process
@@ -80,6 +81,7 @@ func (c *cluster) start(name string, flags ...string) error {
 	cmd := exec.Command(c.bench.opt.Program[0], args...)
 	// As on separate machines, each process has its own disk cache.
 	cmd.Env = append(os.Environ(), "XDG_CACHE_HOME="+filepath.Join(c.dir, name+".cache"))
+	cmd.Env = append(cmd.Env, c.env...)
 	if c.oneCPU {
 		cmd.Env = append(cmd.Env, "GOMAXPROCS=1")
 	}

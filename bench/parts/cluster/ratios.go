@@ -26,10 +26,11 @@ func (b *Bench) speedup(ctx context.Context) error {
 	var one float64
 	for _, workers := range []int{1, 2, 4, 16} {
 		b.logf("rows per second, %d throttled workers", workers)
-		c, err := b.cluster(fmt.Sprint("speedup-", workers), interval, "--kind=visits", "--pace=0", "--cache-size=0")
+		c, err := b.cluster(fmt.Sprint("speedup-", workers), interval, "--kind=visits", "--pace=0")
 		if err != nil {
 			return err
 		}
+		c.env = []string{"SABOT_CACHE_SIZE=0"}
 		c.oneCPU, c.share = true, workerShare
 		rate, err := c.rate(ctx, workers, pick(b, 0, 4*time.Second), pick(b, interval, 2*interval+interval/2))
 		if err != nil {
@@ -179,10 +180,11 @@ func (b *Bench) recovery(ctx context.Context) error {
 	keys := pick[int64](b, 10_000, 1_000_000)
 	b.logf("recovery: filling %d keys", keys)
 	c, err := b.cluster("recovery", interval, fmt.Sprint("--keys=", keys), fmt.Sprint("--value=", valueBytes),
-		"--emit=20", "--retain=0")
+		"--emit=20")
 	if err != nil {
 		return err
 	}
+	c.env = []string{"SABOT_RETAIN=0"}
 	defer c.close()
 	c.oneCPU = true
 	if err := c.prepare(ctx, fmt.Sprint("--pace=", min(40_000, keys/4)), 1, workers, keys); err != nil {

@@ -55,10 +55,11 @@ func Soak(ctx context.Context, opt Options, d time.Duration, keys int64) error {
 		}
 		c, err := b.cluster("soak", soakInterval, "--rows", fmt.Sprint(p.Rows), "--keys", fmt.Sprint(p.Keys), "--value",
 			fmt.Sprint(p.Value), "--windows", "--timers",
-			fmt.Sprint("--start=", p.Start), fmt.Sprint("--pace=", soakPace), "--retain=0")
+			fmt.Sprint("--start=", p.Start), fmt.Sprint("--pace=", soakPace))
 		if err != nil {
 			return err
 		}
+		c.env = []string{"SABOT_RETAIN=0"}
 		defer c.close()
 		w, err := c.up(ctx, 1, soakWorkers)
 		if err != nil {

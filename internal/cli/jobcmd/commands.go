@@ -55,7 +55,7 @@ type Preview struct{ preflight.PreviewFlags }
 // Recover is the command that restores the newest intact state.
 type Recover struct{ recovery.Flags }
 
-// Repair is the command that requests one-time flags through the bucket.
+// Repair is the command that requests a one-time action through the bucket.
 type Repair struct{ recovery.RepairFlags }
 
 // Verify is the command that compares mirrored tables with their destinations.

@@ -56,6 +56,10 @@ func (c *configFile) Resolve(ctx *kong.Context, parent *kong.Path, flag *kong.Fl
 	switch {
 	case value == nil:
 		return nil, nil
+	case isAction(flag) && (len(value.Content) > 0 || asksFor(flag, value.Value)):
+		return nil, repeatedActionError(fmt.Sprintf("the entry at %s:%d", c.name, value.Line), flag)
+	case isAction(flag):
+		return nil, nil
 	case value.Kind == yaml.ScalarNode && value.ShortTag() != "!!null": // each flag parses its own string
 		return value.Value, nil
 	}

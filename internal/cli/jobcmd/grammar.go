@@ -6,7 +6,9 @@ package jobcmd
 import (
 	"io"
 	"path/filepath"
+	"reflect"
 	"slices"
+	"strings"
 
 	"github.com/alecthomas/kong"
 
@@ -25,22 +27,24 @@ type Program[P any] struct {
 	Params P     `embed:""`
 	Engine Flags `embed:"" group:"Execution"`
 
-	Run         Run         `cmd:"" default:"withargs" help:"Run the whole job in this process (the default)."`
-	Healthcheck Healthcheck `cmd:"" hidden:"" help:"Exit with 0 if the process at --http has started, otherwise with 1."`
-	Coordinator Coordinator `cmd:"" help:"Run the job's coordinator. Its workers are separate processes."`
-	Worker      Worker      `cmd:"" help:"Run a worker for the job's coordinator."`
-	Plan        Plan        `cmd:"" help:"Show the job's graph or, with --diff, which state the job would keep if it were started."`
-	Check       Check       `cmd:"" help:"Test the job's connections, permissions and server settings without changing anything. Exit code 2 if there are problems."`
-	Preview     Preview     `cmd:"" help:"Show the types and first rows of each operator. Writes nothing."`
-	Recover     Recover     `cmd:"" help:"Find the newest intact state of a job whose bucket is damaged, and restore it after confirmation or with --yes."`
-	Repair      Repair      `cmd:"" help:"Ask the job's next start or invocation to apply --resnapshot, --rebuild or --fresh once."`
-	Verify      Verify      `cmd:"" help:"Compare the job's mirrored tables with their destinations. Exit code 1 if rows differ, 2 if that is unknown."`
-	Remove      Remove      `cmd:"" name:"rm" help:"Remove the job, and what it has created in other systems, after confirmation or with --yes."`
+	Run     Run     `cmd:"" group:"Everyday" default:"withargs" help:"Run the whole job in this process (the default)."`
+	Preview Preview `cmd:"" group:"Everyday" help:"Show the types and first rows of each operator. Writes nothing."`
+	Check   Check   `cmd:"" group:"Everyday" help:"Test the job's connections, permissions and server settings without changing anything. Exit code 2 if there are problems."`
+	Plan    Plan    `cmd:"" group:"Everyday" help:"Show the job's graph or, with --diff, which state the job would keep if it were started."`
+
 	DeadLetters struct {
 		Ls     ListLetters   `cmd:"" help:"List the dead letters."`
 		Show   ShowLetters   `cmd:"" help:"Show dead letters with their records."`
 		Replay ReplayLetters `cmd:"" help:"Pass rejected records through the job again, or rejected rows to their sink, once."`
-	} `cmd:"" help:"List, show and replay the job's dead letters."`
+	} `cmd:"" group:"Operate and repair" help:"List, show and replay the job's dead letters."`
+	Verify  Verify  `cmd:"" group:"Operate and repair" help:"Compare the job's mirrored tables with their destinations. Exit code 1 if rows differ, 2 if that is unknown."`
+	Repair  Repair  `cmd:"" group:"Operate and repair" help:"Ask the job to take a new snapshot, rebuild a view or start over."`
+	Recover Recover `cmd:"" group:"Operate and repair" help:"Find the newest intact state of a job whose bucket is damaged, and restore it after confirmation or with --yes."`
+	Remove  Remove  `cmd:"" group:"Operate and repair" name:"rm" help:"Remove the job, and what it has created in other systems, after confirmation or with --yes."`
+
+	Coordinator Coordinator `cmd:"" group:"Run a cluster" help:"Run the job's coordinator. Its workers are separate processes."`
+	Worker      Worker      `cmd:"" group:"Run a cluster" help:"Run a worker for the job's coordinator."`
+	Healthcheck Healthcheck `cmd:"" group:"Run a cluster" hidden:"" help:"Exit with 0 if the process at --http has started, otherwise with 1."`
 }
 
 // Line returns the command line that k has parsed into p.
@@ -58,7 +62,9 @@ type RoleProgram[P any, R Command] struct {
 // Line returns the command line that has been parsed into p.
 func (p *RoleProgram[P, R]) Line() Line[P] { return Line[P]{p.Params, p.Engine, p.Role} }
 
-// Shared holds the flags that all commands of a job have. A program that also has other commands
+func (*RoleProgram[P, R]) role() string { return strings.ToLower(reflect.TypeFor[R]().Name()) }
+
+// Shared holds the flags that the commands of a job share. A program that also has other commands
 // embeds it in each of these commands, rather than at the top.
 type Shared[P any] struct {
 	Params P     `embed:"" group:"Job"`
@@ -79,6 +85,10 @@ func IsJobCommand(n *kong.Node) bool {
 // Parse parses a command line into a grammar. args begins with the program's path. After printing
 // help or an error, Parse returns nil and the exit code.
 func Parse(grammar any, args []string, about string, stdout, stderr io.Writer) (parsed *kong.Context, code int) {
+	help := func(options kong.HelpOptions, k *kong.Context) error {
+		HideUnread(k)
+		return kong.DefaultHelpPrinter(options, k)
+	}
 	return command.Parse(grammar, args[1:], stdout, stderr,
-		kong.Name(filepath.Base(args[0])), kong.Description(about), WithConfig())
+		kong.Name(filepath.Base(args[0])), kong.Description(about), kong.Help(help), WithConfig(), WithScopes())
 }

@@ -50,7 +50,7 @@ func samples(f *kong.Flag) (a, b string) {
 
 // sameFlags checks that --x, SABOT_X and x: in the configuration file have the same effect for
 // every flag x, and that they override each other in this order.
-func sameFlags[T any](t *testing.T) {
+func sameFlags[T any](t *testing.T, command string) {
 	t.Helper()
 	dir := t.TempDir()
 	line := func(file string, env map[string]string, args ...string) (*T, string) {
@@ -77,7 +77,7 @@ func sameFlags[T any](t *testing.T) {
 	unset, _ := line("", nil)
 	seen := 0
 	for _, f := range parser.Model.AllFlags(true)[0] {
-		if f.Name == "help" || f.Name == "config" {
+		if f.Name == "help" || f.Name == "config" || isAction(f) || !Reads(command, f) {
 			continue
 		}
 		seen++
@@ -114,7 +114,31 @@ func sameFlags[T any](t *testing.T) {
 }
 
 func TestFlagsEnvironmentAndFile(t *testing.T) {
-	t.Run("coordinator", func(t *testing.T) { sameFlags[RoleProgram[noParams, Coordinator]](t) })
-	t.Run("worker", func(t *testing.T) { sameFlags[RoleProgram[noParams, Worker]](t) })
-	t.Run("run", func(t *testing.T) { sameFlags[Program[noParams]](t) })
+	t.Run("coordinator", func(t *testing.T) { sameFlags[RoleProgram[noParams, Coordinator]](t, "coordinator") })
+	t.Run("worker", func(t *testing.T) { sameFlags[RoleProgram[noParams, Worker]](t, "worker") })
+	t.Run("run", func(t *testing.T) { sameFlags[Program[noParams]](t, "run") })
+}
+
+func TestOnlyACommandLineAsksForAnAction(t *testing.T) {
+	for _, name := range []string{"fresh", "resnapshot", "rebuild", "claim", "forget"} {
+		t.Run(name, func(t *testing.T) {
+			refuses := func(args ...string) {
+				t.Helper()
+				var out bytes.Buffer
+				_, code := Parse(new(Program[noParams]), append([]string{"x"}, args...), "", &out, &out)
+				if code != 2 || !strings.Contains(out.String(), "sabot repair JOB --"+name) {
+					t.Errorf("%v: exit %d: %s", args, code, &out)
+				}
+			}
+			path := filepath.Join(t.TempDir(), "config.yaml")
+			if err := os.WriteFile(path, []byte(name+": true"), 0o600); err != nil {
+				t.Fatal(err)
+			}
+			refuses("--config", path)
+			refuses("coordinator", "--"+name+"=true")
+			refuses("worker", "--"+name+"=true")
+			t.Setenv("SABOT_"+strings.ToUpper(name), "true")
+			refuses()
+		})
+	}
 }

@@ -63,8 +63,13 @@ func (w *Workspace) Job() *sabot.Job {
 // Expect runs a command, and checks its exit code and that its output has the given phrases.
 func (w *Workspace) Expect(command string, code int, phrases ...string) string {
 	w.Helper()
-	args := strings.Fields("j " + command + " --max-bad " + cmp.Or(w.MaxBad, "100%") +
-		" --memory 0 --log-level error --bucket " + w.Bucket())
+	// Unlike the command line, a file may have options that the command does not read.
+	config := filepath.Join(w.TempDir(), "config.yaml")
+	options := "max-bad: " + cmp.Or(w.MaxBad, "100%") + "\nmemory: 0\nlog-level: error\n"
+	if err := os.WriteFile(config, []byte(options), 0o600); err != nil {
+		w.Fatal(err)
+	}
+	args := append(strings.Fields("j "+command), "--config", config, "--bucket", w.Bucket())
 	var out bytes.Buffer
 	got := run.Command(w.Context(), args, &out, &out, func(struct{}) *sabot.Job { return w.Job() })
 	text := strings.Join(strings.Fields(out.String()), " ")
