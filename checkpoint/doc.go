@@ -6,10 +6,10 @@
 //
 //	<job>/CURRENT                              the manifest
 //	<job>/BACKUP                               a recent copy of it; see NeedsBackup
-//	<job>/REPAIR                               one-time flags for the next start; see internal/control/repair
+//	<job>/REQUESTS                             the requests of the owner; see internal/control/request
 //	<job>/VERIFIED                             the verifications of mirrored tables; see internal/control/verify
 //	<job>/ATTEMPTS                             the processes that have tried a client's request
-//	_requests/<job>                            the pending requests of clients; see internal/control/clientview
+//	_requests/<job>                            the pending requests of clients; see internal/control/request
 //	<job>/plans/<term>-<n>-<random>            its definition, twice
 //	<job>/packs/<term>-<n>-<random>            state segments and rows written for checkpoint n
 //	<job>/packs/<random>-<term>-<gen>.shuffle  rows on their way to other workers; never committed

@@ -71,8 +71,8 @@ func (p Paths) Pulse() string { return p.job + "/PULSE" }
 // Answers returns the key of the uncommitted answers of external functions. It may be deleted at any time.
 func (p Paths) Answers() string { return p.job + "/ANSWERS" }
 
-// Repair returns the key of the latest request for a repair.
-func (p Paths) Repair() string { return p.job + "/REPAIR" }
+// OwnerRequests returns the key of the requests of the job's owner, such as repairs.
+func (p Paths) OwnerRequests() string { return p.job + "/REQUESTS" }
 
 // Verified returns the key of the results and the progress of verifying mirrored tables. It may be
 // deleted at any time.
@@ -109,8 +109,9 @@ func (p Paths) ProvesJob(key string) bool {
 
 // These patterns match keys without the job's prefix.
 var (
+	// Only earlier builds wrote REPAIR.
 	fixedName = regexp.MustCompile(`^(CURRENT|BACKUP|LEASE|STANDBY|FAILURES|PULSE|ANSWERS|REPAIR|ATTEMPTS|` +
-		`VERIFIED|probe-[0-9a-f]{16})$`)
+		`REQUESTS|VERIFIED|probe-[0-9a-f]{16})$`)
 	// lettersName covers Dead, Refused and Repairs.
 	lettersName = regexp.MustCompile(`^(dead/[0-9a-f]{8}/(.+-.+-)?|repairs/[0-9a-f]{8}/)\d{10,}-\d{4,}\.jsonl$`)
 	replayName  = regexp.MustCompile(`^replays/[0-9a-f]{8}/\d{10}\.json$`)

@@ -54,7 +54,8 @@ func TestOwns(t *testing.T) {
 	const run = "20260101"
 	p := NewPaths("job")
 	for _, key := range []string{
-		p.Current(), p.Backup(), p.Lease(), p.Failures(), p.Pulse(), p.Answers(), p.Repair(), p.Verified(), p.Attempts(),
+		p.Current(), p.Backup(), p.Lease(), p.Failures(), p.Pulse(), p.Answers(), p.OwnerRequests(),
+		p.Verified(), p.Attempts(),
 		p.Pack(1, 2, random), p.Shuffle(1, 2, random), p.Copy(&pb.Pin{Id: "t1e2"}), p.Definition(1, 2, random)[1],
 		p.Dead(run, 1, 2), p.Repairs(run, 1, 2), p.Refused(run, "a-b.c", "2.80000000", 3, 4), p.Replay(run, 0),
 	} {

@@ -113,15 +113,16 @@ func addWarnings(src *pb.Source, warnings []string) {
 // may have lost or duplicated rows.
 func InputWarnings(manifest *pb.Manifest) (all []string) {
 	for _, src := range manifest.GetSources() {
+		table := cmp.Or(src.Table, src.Name)
 		if n := src.WarningCount - int64(len(src.Warnings)); n > 0 {
-			all = append(all, fmt.Sprintf("source %q: %d earlier warnings are only in the log", src.Name, n))
+			all = append(all, fmt.Sprintf("source %q: %d earlier warnings are only in the log", table, n))
 		}
 		for _, w := range src.Warnings {
-			all = append(all, fmt.Sprintf("source %q: %s", src.Name, w))
+			all = append(all, fmt.Sprintf("source %q: %s", table, w))
 		}
 		for _, s := range src.Splits {
 			if s.Problem != "" {
-				all = append(all, fmt.Sprintf("source %q: %s is set aside: %s", src.Name, s.Id, s.Problem))
+				all = append(all, fmt.Sprintf("source %q: %s is set aside: %s", table, s.Id, s.Problem))
 			}
 		}
 		all = append(all, OmissionWarnings(src)...)
@@ -133,7 +134,7 @@ func InputWarnings(manifest *pb.Manifest) (all []string) {
 func OmissionWarnings(src *pb.Source) (all []string) {
 	for _, column := range src.OmittedColumns {
 		all = append(all, fmt.Sprintf("source %q: its table has a new column %q, which SELECT * omits until you start "+
-			"the job with --resnapshot %[1]s", src.Name, column))
+			"the job with --resnapshot %[1]s", cmp.Or(src.Table, src.Name), column))
 	}
 	return all
 }

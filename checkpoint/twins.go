@@ -1,6 +1,7 @@
 package checkpoint
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 
@@ -197,4 +198,9 @@ func (a *Agreement) withhold(round []Listing, late map[string]*pb.Split) bool {
 		}
 	}
 	return !mustRepeat
+}
+
+// TableReadBy returns the name by which the user knows a source and its twins.
+func TableReadBy(manifest *pb.Manifest, source string) string {
+	return cmp.Or(SourceOf(manifest, source).GetTable(), source)
 }

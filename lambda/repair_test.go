@@ -31,13 +31,11 @@ func TestOneTimeFlagsBecomeRepairs(t *testing.T) {
 		flags  jobcmd.Flags
 	}{
 		"SABOT_FRESH=true": {
-			"SABOT_FRESH would start the job over at each invocation: remove it, and request a single fresh start " +
-				"with sabot repair JOB --fresh",
+			"request the action once with sabot repair JOB --fresh",
 			jobcmd.Flags{Fresh: true, Yes: true},
 		},
 		"SABOT_RESNAPSHOT=t": {
-			"SABOT_RESNAPSHOT would read the table again at each invocation: remove it, and request a single " +
-				"snapshot with sabot repair JOB --resnapshot t",
+			"request the action once with sabot repair JOB --resnapshot",
 			jobcmd.Flags{Resnapshot: []string{"t"}},
 		},
 	} {
@@ -67,18 +65,9 @@ func TestOneTimeFlagsBecomeRepairs(t *testing.T) {
 			repair(c.flags)
 			f.mustInvoke(t, time.Minute)
 			tier.Wait(t, "the notice", func() bool { return strings.Contains(f.logged(), "Carrying out the repair") })
-			if status := repair(jobcmd.Flags{}); !strings.Contains(status, "has been carried out") {
+			if status := repair(jobcmd.Flags{}); !strings.Contains(status, "Carried out") {
 				t.Errorf("after the invocation, the command says %q", status)
 			}
 		})
-	}
-}
-
-func TestARebuildAtEachInvocationIsRefused(t *testing.T) {
-	f := startFunction(t, "AWS_LAMBDA_FUNCTION_NAME=events", "SABOT_REBUILD=v")
-	const advice = "SABOT_REBUILD would build the view again at each invocation: remove it, and request a single build " +
-		"with sabot repair JOB --rebuild v"
-	if got, _ := f.invoke("{}", time.Minute); !strings.Contains(got.failed.Message, advice) {
-		t.Errorf("the error is %+v, want %q", got.failed, advice)
 	}
 }

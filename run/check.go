@@ -63,7 +63,7 @@ func executePreview(ctx context.Context, f preflight.PreviewFlags, o Options, st
 	ctx = dryrun.With(o.withBuckets(ctx), nil)
 	var described *startup.Input
 	err = preflight.Within(ctx, f.Timeout, func(ctx context.Context) (err error) {
-		described, err = startup.DescribeNew(ctx, env, o.startFlags())
+		described, err = startup.DescribeNew(ctx, env, o.intent())
 		return err
 	})
 	if err != nil {
@@ -81,7 +81,7 @@ func executePreview(ctx context.Context, f preflight.PreviewFlags, o Options, st
 // checker is the state of the check subcommand.
 type checker struct {
 	env    *startup.Env // has a store once the bucket has been read
-	flags  startup.Flags
+	intent startup.Intent
 	plans  *checkpoint.Cache
 	paths  checkpoint.Paths
 	plan   *plan.Plan // resolved, if that has succeeded
@@ -100,7 +100,7 @@ func executeCheck(ctx context.Context, f jobcmd.Check, o Options, stdout io.Writ
 	env, o, err := newDryRun(job, o)
 	report.Section("job").Problem(err)
 	if err == nil {
-		c := &checker{env: env, flags: o.startFlags(), plans: o.Plans, paths: checkpoint.NewPaths(env.Job.Outline.Job),
+		c := &checker{env: env, intent: o.intent(), plans: o.Plans, paths: checkpoint.NewPaths(env.Job.Outline.Job),
 			plan: env.Job.Outline, report: report, inputs: map[string]preflight.Input{}}
 		c.checkAll(o.withBuckets(ctx))
 	}
@@ -137,7 +137,7 @@ func (c *checker) checkAll(ctx context.Context) {
 	listed := c.checkMirrors(ctx)
 	if listed {
 		c.report.Section("job").Problem(preflight.Within(ctx, c.report.Timeout, func(ctx context.Context) error {
-			p, err := startup.Resolve(dryrun.With(ctx, nil), c.env, c.flags, c.old)
+			p, err := startup.Resolve(dryrun.With(ctx, nil), c.env, c.intent, c.old)
 			c.plan = withoutCopies(p)
 			return err
 		}))
@@ -187,7 +187,7 @@ func (c *checker) checkMirrors(ctx context.Context) bool {
 		}
 		section := c.section(n)
 		err := preflight.Within(dryrun.With(ctx, section), c.report.Timeout, func(ctx context.Context) error {
-			return startup.RehearseMirror(ctx, c.env, c.flags, c.old, n)
+			return startup.RehearseMirror(ctx, c.env, c.intent, c.old, n)
 		})
 		section.Problem(err)
 		listed = listed && err == nil
@@ -215,7 +215,7 @@ func (c *checker) readBucket(ctx context.Context) error {
 	reader := c.env.Fork(c.env.Notice)
 	defer reader.Close()
 	reader.Store = &checkpoint.Store{Bucket: b, Paths: c.paths, Clock: c.env.Clock, Cache: c.plans}
-	head, err := startup.ReadManifest(ctx, reader, c.flags)
+	head, err := startup.ReadManifest(ctx, reader, c.intent)
 	if err != nil || ctx.Err() != nil {
 		b.Close()
 		return cmp.Or(err, ctx.Err())
@@ -230,7 +230,7 @@ func (c *checker) checkBucket(ctx context.Context) error {
 	if c.env.Store == nil {
 		return nil
 	}
-	if c.old != nil && !c.flags.Fresh {
+	if c.old != nil && !c.intent.StartOver {
 		dryrun.Problem(ctx, c.checkObjects(ctx))
 	}
 	return startup.CheckSettings(ctx, c.fork(ctx))
@@ -284,7 +284,7 @@ func (c *checker) connect(ctx context.Context, n *plan.Node) error {
 		}
 		return err
 	}
-	req.Known = startup.KnownInput(ctx, c.env, c.flags, c.old, c.plan, n)
+	req.Known = startup.KnownInput(ctx, c.env, c.intent, c.old, c.plan, n)
 	req.Starting, req.SkipLost = true, n.Source.SkipLost
 	req.Source = n.Name
 	source := n.Impl.(connectors.Source)
@@ -342,7 +342,7 @@ func (c *checker) bindColumns() (columns map[string]*arrow.Schema, bound bool) {
 		c.report.Section("job").Problem(mistakes)
 		return columns, false
 	}
-	graph, err := planner.Bind(p, schemas, c.flags.DisableRules...)
+	graph, err := planner.Bind(p, schemas, c.intent.DisableRules...)
 	c.report.Section("job").Problem(err)
 	if err != nil {
 		return columns, false
@@ -398,12 +398,12 @@ func (c *checker) checkSink(ctx context.Context, n *plan.Node, columns *arrow.Sc
 	if c.bound != nil && c.bound.Node(n.Name) != nil { // only there are captured sources marked
 		p, n = c.bound, c.bound.Node(n.Name)
 	}
-	return startup.CheckSink(ctx, c.fork(ctx), c.flags, c.old, p, n, columns)
+	return startup.CheckSink(ctx, c.fork(ctx), c.intent, c.old, p, n, columns)
 }
 
 // checkStart makes the decisions of a real start, but commits nothing.
 func (c *checker) checkStart(ctx context.Context) error {
 	env := c.fork(ctx)
 	defer env.Close()
-	return startup.Check(ctx, env, c.flags, c.old)
+	return startup.Check(ctx, env, c.intent, c.old)
 }

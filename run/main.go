@@ -92,7 +92,8 @@ func Tracing[P any](f TracerFunc) Option[P] {
 
 // Main parses the command line, runs the job returned by build, and exits. The fields of P become
 // flags, and may have github.com/alecthomas/kong tags such as help, default and enum. Every flag
-// can also be set in the environment (--max-bad is SABOT_MAX_BAD) or in the file named by --config.
+// can also be set in the environment (--max-bad is SABOT_MAX_BAD) or in the file named by --config,
+// except for one-time actions such as --fresh.
 func Main[P any](build func(P) *sabot.Job, opts ...Option[P]) {
 	ctx, stop := signals(context.Background())
 	code := Command(ctx, os.Args, os.Stdout, os.Stderr, build, opts...)

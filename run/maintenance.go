@@ -12,7 +12,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/cli/prompt"
 	"github.com/sabot-stream/sabot/internal/cli/recovery"
 	"github.com/sabot-stream/sabot/internal/cli/removal"
-	"github.com/sabot-stream/sabot/internal/control/repair"
+	"github.com/sabot-stream/sabot/internal/control/request"
 	"github.com/sabot-stream/sabot/internal/control/savepoint"
 	"github.com/sabot-stream/sabot/internal/plan/outline"
 	"github.com/sabot-stream/sabot/internal/startup"
@@ -88,12 +88,12 @@ func executeRemove(ctx context.Context, f removal.Flags, o Options, user prompt.
 
 // executeRepair runs the repair subcommand. The job is nil if o.As is its name.
 func executeRepair(ctx context.Context, f recovery.RepairFlags, o Options, user prompt.User, job *sabot.Job) error {
-	request := repair.Request{Fresh: o.Fresh, Resnapshot: o.Resnapshot, Rebuild: o.Rebuild, AllowStateLoss: o.AllowStateLoss}
+	r := request.Request{Action: o.intent().Action, AllowStateLoss: o.AllowStateLoss}
 	if o.Existing != startup.RefuseExisting {
-		request.Existing = o.Existing
+		r.Existing = o.Existing
 	}
 	return withStartedJob(ctx, &o, job, func(store *checkpoint.Store) error {
-		return recovery.Repair(ctx, store, f, request, user)
+		return recovery.Repair(ctx, store, f, r, user)
 	})
 }
 

@@ -3,10 +3,11 @@ package run
 import (
 	"cmp"
 	"context"
-	"errors"
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/cli/jobcmd"
+	"github.com/sabot-stream/sabot/internal/control/request"
 	"github.com/sabot-stream/sabot/internal/coord/scaling"
 	"github.com/sabot-stream/sabot/internal/node"
 	"github.com/sabot-stream/sabot/internal/planner"
@@ -16,10 +17,6 @@ import (
 
 // defaultMaxBad is the fraction of bad records above which a job stops.
 const defaultMaxBad = 0.1
-
-var errDrainCluster = sabot.WithKind(sabot.Invalid,
-	errors.New("--drain is for a job that runs in one process: start the program without a role; "+
-		"to drain a running cluster, use sabot stop --drain"))
 
 // runStandalone is Run with a display of the progress, which may be nil.
 func runStandalone(ctx context.Context, job *sabot.Job, o Options,
@@ -41,7 +38,7 @@ func runStandalone(ctx context.Context, job *sabot.Job, o Options,
 // intended for Sabot's own tests, which replace the network. Programs use [Main] or [CoordinatorMain].
 func Coordinate(ctx context.Context, job *sabot.Job, o Options, network node.Network) (Result, error) {
 	if o.Drain {
-		return Result{}, errDrainCluster
+		return Result{}, jobcmd.ErrDrainCluster
 	}
 	if err := o.defaults(); err != nil {
 		return Result{}, err
@@ -61,7 +58,7 @@ func Coordinate(ctx context.Context, job *sabot.Job, o Options, network node.Net
 // Sabot's own tests, which replace the network. Programs use [Main] or [WorkerMain].
 func Work(ctx context.Context, job *sabot.Job, o Options, membership node.Membership) error {
 	if o.Drain {
-		return errDrainCluster
+		return jobcmd.ErrDrainCluster
 	}
 	if err := o.defaults(); err != nil {
 		return err
@@ -112,8 +109,11 @@ func (o *Options) election() node.Election {
 }
 
 func (o *Options) coordination(job *sabot.Job) node.Coordination {
+	intent := o.intent()
+	intent.MaxBad = cmp.Or(o.MaxBad, settingsOf(job).MaxBad, defaultMaxBad)
 	return node.Coordination{
-		Flags:         o.startFlags(),
+		Flags:         intent.Flags,
+		Action:        intent.Action,
 		Home:          o.home(),
 		Reconnectors:  o.Reconnectors,
 		Relist:        o.Relist,
@@ -122,25 +122,28 @@ func (o *Options) coordination(job *sabot.Job) node.Coordination {
 		MinCheckpoint: o.MinCheckpoint,
 		Retain:        o.Retain,
 		RetainEvery:   o.RetainEvery,
-		MaxBad:        cmp.Or(o.MaxBad, settingsOf(job).MaxBad, defaultMaxBad),
 	}
 }
 
-// startFlags returns the options that decide how a job starts.
-func (o *Options) startFlags() startup.Flags {
-	return startup.Flags{
-		Fresh:          o.Fresh,
-		Drain:          o.Drain,
-		AllowStateLoss: o.AllowStateLoss,
-		UntilIdle:      o.UntilIdle,
-		Resnapshot:     o.Resnapshot,
-		Rebuild:        o.Rebuild,
-		Claim:          o.Claim,
-		Forget:         o.Forget,
-		Existing:       o.Existing,
-		Partitions:     o.Partitions,
-		Lanes:          o.Lanes,
-		DisableRules:   o.DisableRules,
+// intent returns the options that decide how a job starts.
+func (o *Options) intent() startup.Intent {
+	return startup.Intent{
+		Flags: startup.Flags{
+			Drain:          o.Drain,
+			AllowStateLoss: o.AllowStateLoss,
+			UntilIdle:      o.UntilIdle,
+			Existing:       o.Existing,
+			Partitions:     o.Partitions,
+			Lanes:          o.Lanes,
+			DisableRules:   o.DisableRules,
+		},
+		Action: request.Action{
+			StartOver:  o.Fresh,
+			Resnapshot: o.Resnapshot,
+			Rebuild:    o.Rebuild,
+			Claim:      o.Claim,
+			Forget:     o.Forget,
+		},
 	}
 }
 

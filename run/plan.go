@@ -56,7 +56,7 @@ func showPlan(ctx context.Context, f jobcmd.Plan, o Options, stdout io.Writer, j
 	if f.Diff {
 		return showDiff(ctx, f, o, env, stdout)
 	}
-	graph, err := bindToInput(ctx, env, o.startFlags())
+	graph, err := bindToInput(ctx, env, o.intent())
 	if err != nil {
 		return exitDone, err
 	}
@@ -82,23 +82,23 @@ type conditional interface {
 }
 
 // bindToInput binds the job as a new run would.
-func bindToInput(ctx context.Context, env *startup.Env, flags startup.Flags) (*planner.Graph, error) {
-	in, err := startup.DescribeNew(ctx, env, flags)
+func bindToInput(ctx context.Context, env *startup.Env, intent startup.Intent) (*planner.Graph, error) {
+	in, err := startup.DescribeNew(ctx, env, intent)
 	if err != nil {
 		return nil, err
 	}
-	return planner.Bind(in.Plan, in.Schemas(), flags.DisableRules...)
+	return planner.Bind(in.Plan, in.Schemas(), intent.DisableRules...)
 }
 
 // compare returns the decision of a start from manifest, which may be nil.
-func compare(ctx context.Context, env *startup.Env, flags startup.Flags, manifest *pb.Manifest) (d edit.Decision,
+func compare(ctx context.Context, env *startup.Env, intent startup.Intent, manifest *pb.Manifest) (d edit.Decision,
 	err error) {
 	if manifest == nil {
-		_, err = bindToInput(ctx, env, flags)
+		_, err = bindToInput(ctx, env, intent)
 		return d, err
 	}
-	flags.AllowStateLoss = true // the verdict reports the loss
-	changed, err := startup.Rehearse(ctx, env, flags, manifest)
+	intent.AllowStateLoss = true // the verdict reports the loss
+	changed, err := startup.Rehearse(ctx, env, intent, manifest)
 	if changed != nil {
 		d = *changed
 	} else if err == nil {
@@ -108,7 +108,7 @@ func compare(ctx context.Context, env *startup.Env, flags startup.Flags, manifes
 		}
 	}
 	if err == nil {
-		d.Items, err = withFailedResults(d.Items, env, flags, manifest)
+		d.Items, err = withFailedResults(d.Items, env, intent, manifest)
 	}
 	refused, ok := errors.AsType[*startup.ResumeError](err)
 	if !ok {
@@ -123,9 +123,9 @@ func compare(ctx context.Context, env *startup.Env, flags startup.Flags, manifes
 }
 
 // withFailedResults adds an item for each failed result that the job leaves unchanged.
-func withFailedResults(items []edit.Item, env *startup.Env, flags startup.Flags,
+func withFailedResults(items []edit.Item, env *startup.Env, intent startup.Intent,
 	manifest *pb.Manifest) ([]edit.Item, error) {
-	failed, err := startup.LeftOut(env.Job.Outline, flags, manifest, env.Clock.Now())
+	failed, err := startup.LeftOut(env.Job.Outline, intent, manifest, env.Clock.Now())
 	for _, r := range failed {
 		items = append(items, edit.Item{Kind: checkpoint.KindOfResult(r), Name: r.Name, Outcome: edit.Kept,
 			Reason: "it has failed, and a start may try it again: " + checkpoint.FailureReason(r)})
@@ -145,11 +145,11 @@ func showDiff(ctx context.Context, f jobcmd.Plan, o Options, env *startup.Env, s
 	defer bucket.Close()
 	env.Store = &checkpoint.Store{Bucket: bucket, Paths: checkpoint.NewPaths(outline.Job), Clock: o.Clock, Log: o.Log,
 		Cache: o.Plans}
-	manifest, err := committed(ctx, env, o.startFlags())
+	manifest, err := committed(ctx, env, o.intent())
 	if err != nil {
 		return 0, err
 	}
-	d, err := compare(ctx, env, o.startFlags(), manifest)
+	d, err := compare(ctx, env, o.intent(), manifest)
 	if err != nil {
 		return 0, err
 	}
@@ -167,7 +167,7 @@ func showDiff(ctx context.Context, f jobcmd.Plan, o Options, env *startup.Env, s
 	}
 	diff.Verdict, diff.code, diff.help = diff.verdict()
 	if diff.code == exitCannot && diff.decision.Verdict() == edit.Refused {
-		if deletes := startup.FreshDeletes(ctx, env, outline, manifest); deletes != "" {
+		if deletes := startup.StartOverDeletes(ctx, env, outline, manifest); deletes != "" {
 			diff.help = strings.TrimSuffix(diff.help, ".") + deletes
 		}
 	}
@@ -179,12 +179,12 @@ func showDiff(ctx context.Context, f jobcmd.Plan, o Options, env *startup.Env, s
 
 // committed returns the job's last committed manifest, or nil if there is none with state. It repairs
 // nothing, and reports a damaged manifest even with --fresh.
-func committed(ctx context.Context, env *startup.Env, flags startup.Flags) (*pb.Manifest, error) {
+func committed(ctx context.Context, env *startup.Env, intent startup.Intent) (*pb.Manifest, error) {
 	reader := env.Fork(env.Notice)
 	defer reader.Close()
 	reader.DryRun = true
-	head, err := startup.ReadManifest(ctx, reader, flags.Applied())
-	if startup.StartsOver(head.Manifest) {
+	head, err := startup.ReadManifest(ctx, reader, startup.Intent{Flags: intent.Flags})
+	if startup.IsEmptied(head.Manifest) {
 		return nil, nil
 	}
 	return head.Manifest, err

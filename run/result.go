@@ -107,7 +107,7 @@ func resultOf(job *sabot.Job, bucket string, o node.Outcome) Result {
 	planned := mirrors.Planned(o.Manifest)
 	res := summarize(o.Manifest)
 	res.addMirrors(planned, o.Manifest)
-	res.Before, res.freshDeletes = o.AlreadyFinished, o.FreshDeletes
+	res.Before, res.freshDeletes = o.AlreadyFinished, o.StartOverDeletes
 	res.Waiting = waitingRows(o.Manifest, o.Rolls, mirrors.OwnersOf(planned))
 	res.SlowSinks = mirrors.Slowest(planned, o.SlowSinks)
 	res.NewLate, res.NewDead = o.NewLate, o.NewDead

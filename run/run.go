@@ -36,6 +36,8 @@ type Options struct {
 	Query   view.QueryFunc    // enables the query tab of the web page, see Queries; may be nil
 	As      string            // overrides the job's name, for example to run a clone
 
+	// Fresh, Resnapshot, Rebuild, Claim and Forget are actions. They happen once in each call of Run
+	// or Invoke.
 	Fresh          bool   // start a new run with empty state
 	Existing       string // policy for other runs' outputs: refuse (the default), adopt or replace
 	AllowStateLoss bool   // resume a changed job even if that drops state or positions
@@ -127,7 +129,8 @@ type Options struct {
 	// It may be nil.
 	Plans *checkpoint.Cache
 
-	// Confirm is called with a description of any published outputs that startup would delete. If
+	// Confirm is called with a description of any published outputs that startup would delete, and
+	// of any state that Fresh would discard although its input may have expired. If
 	// it returns an error, nothing is deleted and the job does not start. A nil Confirm allows the
 	// deletion.
 	Confirm func(ctx context.Context, list string) error

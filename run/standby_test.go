@@ -263,7 +263,7 @@ func TestStandbyDoesNotRevertAChange(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	env, flags := o.startEnv(job), o.startFlags()
+	env, flags := o.startEnv(job), o.intent()
 	env.Store = store
 	flags.StandbyOf = first
 	_, err = startup.Rehearse(t.Context(), env, flags, manifest)

@@ -187,7 +187,7 @@ type tableSource struct {
 }
 
 func (s *tableSource) node() *plan.Node {
-	spec := &plan.SourceSpec{Identity: s.input.Capabilities().Location}
+	spec := &plan.SourceSpec{Table: s.table, Identity: s.input.Capabilities().Location}
 	return &plan.Node{Name: s.name, Kind: plan.KindSource, Source: spec, Impl: s.input, At: s.at}
 }
 

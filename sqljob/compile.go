@@ -267,6 +267,7 @@ func (c *compiler) read(s *tableSource) (_ *plan.Node, err error) {
 	}
 	defer c.Enter(planner.Scope{Prefix: s.name, Label: s.name, At: s.at})()
 	spec := plan.NewNode(algebra.SourceSpec(s.name, s.input, s.rows.Options))
+	spec.SetTable(s.table)
 	if s.reference.Mirrored.Name != "" {
 		spec.Mirror = &s.reference.Mirrored
 	}

@@ -45,7 +45,7 @@ func watermarkOf(manifest *pb.Manifest, job *plan.Plan, view *plan.Node, t *pb.T
 		split := checkpoint.LowestSplit(src)
 		// An idle source follows the others, so a tie goes to the source that has an active split.
 		if !isIdle && (at < lowest || (at == lowest && split != nil)) {
-			lowest, w.Source, w.Split = at, plan.TableOfSource(n.Name), split.GetId()
+			lowest, w.Source, w.Split = at, n.TableName(), split.GetId()
 		}
 	}
 	return w

@@ -210,7 +210,8 @@ func copiedBucket(p project) {
 	}
 	p.db.Exec("insert into orders values (2)")
 	p.refused("--bucket moved", "--claim")
-	p.turn("--bucket moved --claim")
+	p.expect("repair j --bucket moved --claim", 0, "pending")
+	p.turn("--bucket moved")
 	p.turn("--bucket moved")
 	p.wantCount("moved", 2)
 	p.refused("--bucket prod", "belongs to an earlier job of this name")
@@ -421,7 +422,7 @@ func requestedSnapshot(p project) {
 	if out := p.turn(""); strings.Contains(out, "snapshot") {
 		p.Fatalf("the next start repeats the repair:\n%s", out)
 	}
-	p.expect("repair", 0, "has been carried out")
+	p.expect("repair", 0, "Carried out")
 }
 
 func TestTopicBelongsToOneCopy(t *testing.T) {

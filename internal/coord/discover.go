@@ -12,8 +12,10 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base"
-	"github.com/sabot-stream/sabot/internal/plan"
 )
+
+// Requests takes the place of a source in the Discovery that looks for new requests.
+const Requests = "(requests)"
 
 // Discovery finds the splits of a live source, or of twin sources.
 type Discovery struct {
@@ -58,13 +60,13 @@ func (d *Driver) discover(ctx context.Context, x Discovery, rounds <-chan uint64
 		}
 		asked = max(asked, round)
 		manifest := d.Manifest()
-		if checkpoint.SourceOf(manifest, x.Sources[0]) == nil {
+		if x.Sources[0] != Requests && checkpoint.SourceOf(manifest, x.Sources[0]) == nil {
 			return
 		}
 		listings, err := d.listOnce(ctx, x, manifest, asked != 0)
 		if errors.Is(err, connectors.ErrReplan) {
 			replan := (*Machine).RequestReplan
-			if x.Sources[0] == plan.RequestsSource {
+			if x.Sources[0] == Requests {
 				replan = (*Machine).RequestEdit
 			}
 			_ = d.Do(ctx, replan) // fails only if the machine has ended
@@ -130,7 +132,7 @@ func (d *Driver) giveUp(ctx context.Context, source string, err error, since *ti
 	case since.IsZero():
 		*since = now
 	case now.Sub(*since) >= limit:
-		err = fmt.Errorf("source %q: %w", source, err)
+		err = fmt.Errorf("source %q: %w", checkpoint.TableReadBy(d.Manifest(), source), err)
 		if !base.IsDamaged(err) {
 			err = base.WithKind(base.Invalid, err)
 		}

@@ -79,7 +79,8 @@ func vanishedColumn(manifest *pb.Manifest) error {
 	if err == nil {
 		return nil
 	}
-	return fmt.Errorf("source %q: %w", source, connectors.SourceCapabilities{Changes: true}.Advise(err, source))
+	table := checkpoint.TableReadBy(manifest, source)
+	return fmt.Errorf("source %q: %w", table, connectors.SourceCapabilities{Changes: true}.Advise(err, table))
 }
 
 // awaitsRepair reports whether a checkpoint with too many failing rows may be followed by their

@@ -8,14 +8,14 @@ import (
 
 // Replan is the outcome of a term that has ended so that the job can continue with another plan.
 type Replan struct {
-	Rejections []*pb.Rejection // empty if a mirror has changed, or a client has made a request
+	Rejections []*pb.Rejection // empty if a mirror has changed, or a request is pending
 }
 
-// editTimeout is how long the request of a client waits for the last checkpoint of a term. The
+// editTimeout is how long a request waits for the last checkpoint of a term. The
 // request may drop the very view that holds up that checkpoint.
 const editTimeout = 10 * time.Second
 
-// RequestEdit is RequestReplan for the request of a client.
+// RequestEdit is RequestReplan for a request of a client or the owner.
 func (m *Machine) RequestEdit(now time.Time) {
 	m.RequestReplan(now)
 	if m.replan != nil && m.editBy.IsZero() {

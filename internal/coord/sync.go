@@ -13,13 +13,12 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/base"
-	"github.com/sabot-stream/sabot/internal/plan"
 )
 
 // SyncRequest asks a job to commit all input that its sources have committed so far.
 type SyncRequest struct {
 	Wait time.Duration // how long to wait for the round before answering with Waiting
-	Edit bool          // from a client's edit, so the round also runs the discoveries with OnlyEdits
+	Edit bool          // a request is pending, so the round also runs the discoveries with OnlyEdits
 	// Ticket is SyncReply.Ticket if the call continues to wait for the same sync, and is otherwise
 	// empty. Without it, each call waits for a new round, which a slow job may never finish in
 	// time. The ticket of another term is ignored.
@@ -159,13 +158,13 @@ func (m *Machine) sourceOutage(now time.Time) string {
 	const format = "source %s is unreachable: %s"
 	for _, o := range m.listingOutages(now) {
 		if m.rounds.unlisted[o.Source] != nil {
-			return fmt.Sprintf(format, plan.TableOfSource(o.Source), o.Error)
+			return fmt.Sprintf(format, checkpoint.TableReadBy(m.manifest, o.Source), o.Error)
 		}
 	}
 	for _, w := range m.members {
 		for _, o := range w.observed.load.GetOutages() {
 			if w.assigned && !o.Sink {
-				return fmt.Sprintf(format, plan.TableOfSource(o.Name), o.Error)
+				return fmt.Sprintf(format, checkpoint.TableReadBy(m.manifest, o.Name), o.Error)
 			}
 		}
 	}
@@ -175,7 +174,7 @@ func (m *Machine) sourceOutage(now time.Time) string {
 // unreadSource describes a source that has yet to reach the end of the open round, or returns "".
 func (m *Machine) unreadSource() string {
 	for _, w := range m.members {
-		source := plan.TableOfSource(w.progress.GetBehind())
+		source := checkpoint.TableReadBy(m.manifest, w.progress.GetBehind())
 		if source == "" {
 			continue
 		}
@@ -186,7 +185,7 @@ func (m *Machine) unreadSource() string {
 		return fmt.Sprintf("source %s is being read", source)
 	}
 	if sources := slices.Sorted(maps.Keys(m.rounds.unlisted)); len(sources) > 0 {
-		return fmt.Sprintf("source %s is being listed", plan.TableOfSource(sources[0]))
+		return fmt.Sprintf("source %s is being listed", checkpoint.TableReadBy(m.manifest, sources[0]))
 	}
 	return ""
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -131,14 +132,20 @@ func (m *merger) name(all []*placed) {
 		case p.node.Sink != nil:
 			rename(p, p.node.Name)
 		case p.stored != nil:
+			if p.stored.Source != nil {
+				p.node.SetTable(p.stored.Source.Table)
+			}
 			rename(p, p.stored.Name)
 		default:
 			others = append(others, p)
 		}
 	}
 	for _, p := range others {
-		name, stem := p.node.Name, plan.TableOfSource(p.node.Name)
+		name, stem := p.node.Name, withoutNumber(p.node.Name)
 		isTaken := taken[name] || (p.node.Source != nil && m.isTwin(p))
+		if isTaken {
+			p.node.SetTable(p.node.TableName())
+		}
 		for i := 2; isTaken; i++ {
 			name = fmt.Sprint(stem, ".", i)
 			isTaken = taken[name] || m.stored.named[name] != nil || m.next.named[name] != nil
@@ -146,6 +153,11 @@ func (m *merger) name(all []*placed) {
 		rename(p, name)
 	}
 }
+
+var trailingNumber = regexp.MustCompile(`\.\d+$`)
+
+// withoutNumber removes the number that makes a name or a label unique.
+func withoutNumber(name string) string { return trailingNumber.ReplaceAllString(name, "") }
 
 // isTwin reports whether a new source needs another name than it has in the next plan, because the facts
 // under that name describe a source that continues.

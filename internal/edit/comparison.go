@@ -67,7 +67,9 @@ func compare(manifest *pb.Manifest, storedPlan *plan.Plan, next *planner.Graph, 
 	c.setFacts(facts)
 	ofStored, ofNext := matchFunctions(stored, written, next.Nodes)
 	options := digester{isRetyped: func(source *plan.Node) bool {
-		isSameTable := func(name string) bool { return plan.TableOfSource(name) == source.TableName() }
+		isSameTable := func(name string) bool {
+			return name == source.Name || stored.TableReadBy(name) == source.TableName()
+		}
 		return slices.ContainsFunc(facts.Resnapshot, isSameTable)
 	}}
 	c.stored, c.next = options.with(stored, ofStored), options.with(written, ofNext)

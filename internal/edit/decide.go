@@ -212,7 +212,9 @@ func StandIns(stored, next *plan.Plan) (sources []*plan.Node) {
 		hasNamesake := slices.ContainsFunc(twins, func(n *plan.Node) bool { return n.Name == s.Name })
 		if len(twins) > 0 && !hasNamesake {
 			n := twins[len(twins)-1]
-			sources = append(sources, plan.NewNode(plan.Named{Name: s.Name, Spec: n, Impl: n.Impl}))
+			standIn := plan.NewNode(plan.Named{Name: s.Name, Spec: n, Impl: n.Impl})
+			standIn.SetTable(s.TableName())
+			sources = append(sources, standIn)
 		}
 	}
 	return sources

@@ -32,6 +32,7 @@ var notInDigest = map[string][]string{
 	"it is a promise that permits a cheaper plan with the same rows":       {"Source.Unique", ".Aggs.DerivedOrder"},
 	"it counts only where an expression may fail; see digester.conditions": {"Others.Results"},
 	"it only defers the failure of a row to the node that uses the value":  {"Carry"},
+	"it counts unless the source is a constant; see tableOf":               {"Source.Table"},
 	"it counts unless TimeExpr overrides it":                               {"Time.TimeCol"},
 	"it marks state from which no view is built; see scan": {
 		"Inexact", ".Aggs.Partial", ".Aggs.NullIfPartial",
@@ -132,6 +133,7 @@ func sampleWith(field string) *plan.Node {
 		n.Source = &plan.SourceSpec{}
 	}
 	fill(reflect.ValueOf(n).Elem().FieldByName(field), map[reflect.Type]bool{})
+	n.SetTable("t") // it must differ from the identity, which takes its place in a constant
 	if n.Arrival != nil {
 		n.Arrival.Position = "b"
 	}

@@ -235,7 +235,7 @@ func outcomes(d edit.Decision) string {
 	}
 	for _, o := range d.Operators {
 		if o.Kind == string(plan.KindSource) && o.Outcome == edit.New {
-			all = append(all, "reads "+plan.TableOfSource(o.Name))
+			all = append(all, "reads "+d.Graph.Plan.TableReadBy(o.Name))
 		}
 	}
 	return strings.Join(all, ", ")

@@ -285,7 +285,7 @@ func (r *reporter) inputsOf(sink *plan.Node) (whole, continuing string) {
 	for _, n := range r.plan.mainInputs(sink, func(n *plan.Node) bool { return n.Source != nil || isScanning(n) }) {
 		switch {
 		case n.Source == nil:
-			old = append(old, strconv.Quote(plan.TableOfSource(r.plan.scanned(n).Label())))
+			old = append(old, strconv.Quote(withoutNumber(r.plan.scanned(n).Label())))
 		case r.readsOldRows(n):
 			old = append(old, strconv.Quote(n.TableName()))
 		default:

@@ -10,6 +10,7 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base/clock"
+	"github.com/sabot-stream/sabot/internal/control/request"
 	"github.com/sabot-stream/sabot/internal/planner"
 	"github.com/sabot-stream/sabot/internal/startup"
 	"github.com/sabot-stream/sabot/internal/storage/diskcache"
@@ -75,8 +76,9 @@ type Election struct {
 
 // Coordination has the settings of the roles that start the job and commit its checkpoints.
 type Coordination struct {
-	Flags         startup.Flags // those of the user; the role adds its own
-	Home          string        // see startup.Env
+	Flags         startup.Flags  // those of the user; the role adds its own
+	Action        request.Action // for the first start
+	Home          string         // see startup.Env
 	Reconnectors  []connectors.Reconnector
 	Relist        time.Duration
 	Confirm       func(ctx context.Context, list string) error
@@ -84,7 +86,6 @@ type Coordination struct {
 	MinCheckpoint time.Duration
 	Retain        int
 	RetainEvery   time.Duration
-	MaxBad        float64
 }
 
 // Execution has the settings of the roles that process rows.

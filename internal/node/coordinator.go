@@ -11,7 +11,6 @@ import (
 	"github.com/sabot-stream/sabot/internal/coord"
 	"github.com/sabot-stream/sabot/internal/coord/scaling"
 	"github.com/sabot-stream/sabot/internal/node/autoscale"
-	"github.com/sabot-stream/sabot/internal/startup"
 	"github.com/sabot-stream/sabot/objstore"
 )
 
@@ -50,15 +49,14 @@ type Network struct {
 // Run waits for the leadership, and then coordinates until the job finishes, ctx is canceled or an
 // error occurs.
 func (c Coordinator) Run(ctx context.Context) (Outcome, error) {
-	flags := c.Flags
-	flags.Cluster = true
+	c.Flags.Cluster = true
 	a := &activity{clock: c.Clock}
 	if c.Telemetry.HTTP != "" || c.Metrics != nil {
 		a.advisor = autoscale.NewAdvisor(c.Scaling, c.Clock)
 	}
 	h, err := c.open(ctx, a)
 	if err != nil {
-		recordUnopened(ctx, c.Process, flags, err)
+		recordUnopened(ctx, c.Process, c.Flags, err)
 		return Outcome{}, err
 	}
 	defer h.close()
@@ -67,7 +65,7 @@ func (c Coordinator) Run(ctx context.Context) (Outcome, error) {
 		return Outcome{}, err
 	}
 	defer stopRelays()
-	starter := newStarter(h, c.Coordination, patience{limitOutage: flags.UntilIdle})
+	starter := newStarter(h, c.Coordination, patience{limitOutage: c.Flags.UntilIdle})
 	starter.metrics = c.Metrics
 	defer starter.close()
 
@@ -75,25 +73,24 @@ func (c Coordinator) Run(ctx context.Context) (Outcome, error) {
 	// other.
 	syncAddrs, stopSyncs := h.listenForSyncs(c.Network.advertise)
 	defer stopSyncs()
-	rehearse := func(ctx context.Context) error { return starter.rehearse(ctx, flags) }
 	tenure, err := candidate{Election: c.Election, host: h, retrier: starter.retrier, probe: c.Network.probe,
-		standby: cmp.Or(c.Network.standby, &standby{}), rehearse: rehearse, syncAddrs: syncAddrs}.lead(ctx)
+		standby: cmp.Or(c.Network.standby, &standby{}), rehearse: starter.rehearse, syncAddrs: syncAddrs}.lead(ctx)
 	if err != nil {
 		return Outcome{}, err
 	}
 	defer tenure.release()
 
 	l := &leader{Coordination: c.Coordination, host: h, starter: starter, tenure: tenure}
-	recorder := recorder{host: h, starter: starter, flags: flags}
-	run := func(flags startup.Flags) (Outcome, error) {
-		return l.replanning(ctx, flags, func(flags startup.Flags) (Outcome, error) { return c.runTerm(ctx, l, flags) })
+	recorder := recorder{host: h, starter: starter, flags: c.Flags}
+	run := func() (Outcome, error) {
+		return l.replanning(ctx, func() (Outcome, error) { return c.runTerm(ctx, l) })
 	}
-	outcome, err := recorder.record(ctx, func() (Outcome, error) { return l.verifying(ctx, flags, run) })
-	return outcome, outcome.withFailedResults(flags, err)
+	outcome, err := recorder.record(ctx, func() (Outcome, error) { return l.verifying(ctx, run) })
+	return outcome, outcome.withFailedResults(c.Flags, err)
 }
 
-func (c Coordinator) runTerm(ctx context.Context, l *leader, flags startup.Flags) (Outcome, error) {
-	start, before, err := l.starter.start(ctx, l.tenure, flags)
+func (c Coordinator) runTerm(ctx context.Context, l *leader) (Outcome, error) {
+	start, before, err := l.starter.start(ctx, l.tenure)
 	if err != nil || start.Manifest == nil {
 		return before, err
 	}
@@ -103,7 +100,7 @@ func (c Coordinator) runTerm(ctx context.Context, l *leader, flags startup.Flags
 	if start.Manifest.FailingSinceUs != 0 {
 		health.Log{Store: *l.host.store}.CopyFailure(ctx, start.Manifest)
 	}
-	t := l.newTerm(flags, start, func(o *coord.Options) { o.Settle, o.Silence = settleTime, heartbeatTimeout })
+	t := l.newTerm(start, func(o *coord.Options) { o.Settle, o.Silence = settleTime, heartbeatTimeout })
 	accept := func(ctx context.Context) error { return c.Network.Accept(ctx, t.driver, l.tenure.lock) }
 	sampleLoad := func(ctx context.Context) error {
 		if advisor := l.host.activity.advisor; advisor != nil {

@@ -16,7 +16,7 @@ import (
 // tenure is a process's right to lead. That of an invocation is the zero value.
 type tenure struct {
 	lock        objstore.Leadership // nil if the bucket is private to this process
-	standbyOf   string              // see startup.Flags.StandbyOf
+	standbyOf   string              // see startup.Attempt.StandbyOf
 	predecessor string              // the previous leader, if it has died
 	stopSyncs   func()
 }

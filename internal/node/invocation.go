@@ -9,7 +9,6 @@ import (
 	"github.com/sabot-stream/sabot/internal/control/health"
 	"github.com/sabot-stream/sabot/internal/node/fanout"
 	"github.com/sabot-stream/sabot/internal/plan/udf"
-	"github.com/sabot-stream/sabot/internal/startup"
 	"github.com/sabot-stream/sabot/internal/worker"
 )
 
@@ -40,8 +39,7 @@ type InvocationOutcome struct {
 
 // Run runs the invocation. If it stops for the deadline of ctx, it returns ErrDeadline in time.
 func (i Invocation) Run(ctx context.Context) (InvocationOutcome, error) {
-	flags := i.Flags
-	flags.Invocation = true
+	i.Flags.Invocation = true
 	journal := new(udf.Journal)
 	a, deadline := &activity{clock: i.Clock}, deadlineOf(ctx, journal)
 	a.monitor.Schedule = i.Schedule
@@ -51,7 +49,7 @@ func (i Invocation) Run(ctx context.Context) (InvocationOutcome, error) {
 
 	h, err := i.open(ctx, a)
 	if err != nil {
-		if unstored := recordUnopened(ctx, i.Process, flags, err); unstored != nil && i.Dedicated {
+		if unstored := recordUnopened(ctx, i.Process, i.Flags, err); unstored != nil && i.Dedicated {
 			if file, _ := health.OpenCrashFile(i.Bucket); file != nil {
 				file.Close(unstored)
 			}
@@ -66,7 +64,7 @@ func (i Invocation) Run(ctx context.Context) (InvocationOutcome, error) {
 	defer executor.close()
 	ctx = executor.fetch.WithReadAhead(ctx)
 
-	recorder := &recorder{host: h, starter: starter, flags: flags, until: deadline.lastWrite()}
+	recorder := &recorder{host: h, starter: starter, flags: i.Flags, until: deadline.lastWrite()}
 	if i.Dedicated {
 		defer recordCrashes(ctx, recorder)()
 	}
@@ -83,8 +81,8 @@ func (i Invocation) Run(ctx context.Context) (InvocationOutcome, error) {
 	}
 	answers := newAnswerStore(h, journal)
 	outcome, err := recorder.record(ctx, func() (Outcome, error) {
-		run := func(flags startup.Flags) (Outcome, error) { return phases.run(ctx, flags) }
-		outcome, err := phases.leader.verifying(ctx, flags, run)
+		run := func() (Outcome, error) { return phases.run(ctx) }
+		outcome, err := phases.leader.verifying(ctx, run)
 		after, cancel := recorder.afterRun(ctx)
 		defer cancel()
 		return outcome, answers.finish(after, outcome, err)

@@ -29,13 +29,12 @@ type leader struct {
 	// grace returns the time for a final checkpoint after a cancellation. If it is nil, the term
 	// ends at once, as in a cluster, whose workers restart under the next leader.
 	grace func() time.Duration
-	// hasRequests is set if the current term ends because clients wait for a new plan or a repair.
+	// hasRequests is set if the current term ends because requests are pending.
 	hasRequests atomic.Bool
 }
 
 // term is one period of leadership, from a start to the end of its driver.
 type term struct {
-	flags  startup.Flags
 	start  startup.Start
 	driver *coord.Driver
 	growth *growthWatch
@@ -45,13 +44,13 @@ type term struct {
 
 // newTerm creates the coordinator for a start. tune, which may be nil, adjusts its options to the
 // role.
-func (l *leader) newTerm(flags startup.Flags, start startup.Start, tune func(*coord.Options)) term {
+func (l *leader) newTerm(start startup.Start, tune func(*coord.Options)) term {
 	h := l.host
 	l.hasRequests.Store(start.MoreRequests)
 	opt := coord.Options{
-		Discoveries: l.discoveries(flags, start.Plan, start.Manifest),
+		Discoveries: l.discoveries(start.Plan, start.Manifest),
 		Replan:      start.MoreRequests,
-		UntilIdle:   flags.UntilIdle,
+		UntilIdle:   l.Flags.UntilIdle,
 		Flow:        lane.FlowOf(start.Graph),
 		Rolls:       rollPolicies(start.Plan),
 		Interval:    l.Checkpoint,
@@ -60,7 +59,7 @@ func (l *leader) newTerm(flags startup.Flags, start startup.Start, tune func(*co
 		Clock:       h.Clock,
 		Retain:      l.Retain,
 		RetainEvery: l.RetainEvery,
-		MaxBad:      l.MaxBad,
+		MaxBad:      l.Flags.MaxBad,
 		Outage:      h.activity.watch.Outage,
 		Requests:    h.activity.watch.Calls,
 	}
@@ -71,10 +70,10 @@ func (l *leader) newTerm(flags startup.Flags, start startup.Start, tune func(*co
 			h.observer.committed(manifest, snapshots, at)
 		}
 	}
-	if !flags.Drain { // it cannot change the plan
+	if !l.Flags.Drain { // it cannot change the plan
 		opt.Containment = startup.Containment{Plan: start.Graph.Plan}
 	}
-	if flags.Invocation {
+	if l.Flags.Invocation {
 		opt.Invocation, opt.Unchecked = start.Resumes() && !start.MustCommit, start.Last.Manifest
 		opt.Woken = h.activity.monitor.Schedule.Woken
 	}
@@ -85,7 +84,7 @@ func (l *leader) newTerm(flags startup.Flags, start startup.Start, tune func(*co
 	h.activity.driver.Store(driver)
 	h.activity.syncs.Begin(driver, start.Manifest.Run)
 	h.activity.started.Store(true)
-	return term{flags: flags, start: start, driver: driver, growth: growth}
+	return term{start: start, driver: driver, growth: growth}
 }
 
 // run runs a term until the job finishes, fails or is stopped. The companions run concurrently,
@@ -112,8 +111,9 @@ func (l *leader) run(ctx context.Context, t term, companions ...func(context.Con
 	}
 	stop(nil)
 	running.Wait()
+	l.starter.endTerm(t.driver.Replan())
 	if overlap := l.starter.overlap; overlap != nil {
-		err = overlap.checkFenced(ctx, t.flags, t.start.Last.Version, last, err)
+		err = overlap.checkFenced(ctx, t.start.StartsOver, t.start.Last.Version, last, err)
 	}
 
 	outcome := l.starter.outcome(t.start.Plan, last)
@@ -175,13 +175,17 @@ func (l *leader) supervise(ctx, work context.Context, driver *coord.Driver, stop
 }
 
 // discoveries returns the periodic split discoveries that the coordinator must run.
-func (l *leader) discoveries(flags startup.Flags, p *plan.Plan, first *pb.Manifest) (all []coord.Discovery) {
+func (l *leader) discoveries(p *plan.Plan, first *pb.Manifest) (all []coord.Discovery) {
 	env := l.starter.env
+	if !l.Flags.Drain { // a drain must finish the run as it is
+		all = append(all, coord.Discovery{Sources: []string{coord.Requests}, Every: requestInterval(p), OnlyEdits: true,
+			List: l.lookForRequests})
+	}
 	lister := startup.NewLister(env, p)
 	for _, sources := range checkpoint.Twins(first) {
 		n := p.Node(sources[0])
 		d := startup.DiscovererOf(n)
-		if d == nil {
+		if d == nil || n.TakesRequests() {
 			continue
 		}
 		all = append(all, coord.Discovery{
@@ -191,19 +195,8 @@ func (l *leader) discoveries(flags startup.Flags, p *plan.Plan, first *pb.Manife
 			// A mirror's readers notice the changes of the tables that its views read.
 			OnlyEdits: n.IsCatalog(),
 			List: func(ctx context.Context, manifest *pb.Manifest, exhaustive bool) ([]checkpoint.Listing, error) {
-				if n.TakesRequests() {
-					err := startup.CheckRequests(ctx, env, manifest)
-					l.hasRequests.CompareAndSwap(false, err != nil)
-					return nil, err
-				}
 				if n.IsMirrorCatalog() {
-					// A run that ends when it is idle has just looked, and soon starts again.
-					mayRepair := !flags.UntilIdle && !flags.Drain && !n.Mirror.OnDemand
-					if mayRepair && startup.AwaitsRows(ctx, env, manifest) {
-						l.hasRequests.Store(true)
-						return nil, connectors.ErrReplan
-					}
-					return nil, startup.CheckMirror(ctx, env, flags.ForReplan(nil), p, manifest, n.Name)
+					return nil, startup.CheckMirror(ctx, env, startup.LaterIntent(l.Flags), p, manifest, n.Name)
 				}
 				lister := lister // the other discoveries share it
 				lister.Exhaustive = exhaustive
@@ -212,4 +205,26 @@ func (l *leader) discoveries(flags startup.Flags, p *plan.Plan, first *pb.Manife
 		})
 	}
 	return all
+}
+
+// lookForRequests ends the term if requests are pending.
+func (l *leader) lookForRequests(ctx context.Context, manifest *pb.Manifest, _ bool) ([]checkpoint.Listing, error) {
+	if !startup.HasRequests(ctx, l.starter.env, manifest) {
+		return nil, nil
+	}
+	l.hasRequests.Store(true)
+	return nil, connectors.ErrReplan
+}
+
+// requestInterval returns how often a job looks for the requests of senders that cannot wake it
+// with a sync. An idle job must cost almost nothing, so it rarely looks unless it polls a catalog
+// anyway.
+func requestInterval(p *plan.Plan) time.Duration {
+	every := time.Hour
+	for _, n := range p.Nodes {
+		if d := startup.DiscovererOf(n); d != nil && n.IsCatalog() {
+			every = min(every, d.Capabilities().DiscoverEvery)
+		}
+	}
+	return every
 }

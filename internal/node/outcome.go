@@ -27,10 +27,10 @@ type Outcome struct {
 	// StopRequested is set after sabot stop, so even a run with --until-idle may have left input unread.
 	StopRequested bool
 
-	// AlreadyFinished is set if the start has found nothing to do. FreshDeletes then is a clause that
-	// lists the outputs that --fresh would delete.
-	AlreadyFinished bool
-	FreshDeletes    string
+	// AlreadyFinished is set if the start has found nothing to do. StartOverDeletes then is a
+	// clause that lists the outputs that --fresh would delete.
+	AlreadyFinished  bool
+	StartOverDeletes string
 
 	replan *coord.Replan // nil unless the last term has ended for a new plan
 }

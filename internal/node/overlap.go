@@ -8,7 +8,6 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/base"
-	"github.com/sabot-stream/sabot/internal/startup"
 	"github.com/sabot-stream/sabot/objstore"
 )
 
@@ -36,13 +35,13 @@ func (o *overlap) yieldToFanOut(old *pb.Manifest) error {
 // since version began. That process may have garbage-collected state that this invocation was
 // reading. last is this invocation's last manifest. If CURRENT is outdated, the error is only a
 // symptom, and is replaced too.
-func (o *overlap) checkFenced(ctx context.Context, flags startup.Flags, began objstore.Version, last *pb.Manifest,
+func (o *overlap) checkFenced(ctx context.Context, startsOver bool, began objstore.Version, last *pb.Manifest,
 	err error) error {
 	if err == nil || base.KindOf(err) == base.Fenced || ctx.Err() != nil {
 		return err
 	}
 	now, version, readErr := o.host.store.FindNewest(ctx)
-	if base.KindOf(readErr) == base.Corrupt && !flags.Fresh {
+	if base.KindOf(readErr) == base.Corrupt && !startsOver {
 		return readErr
 	}
 	if readErr == nil && version != began && now.Nonce != last.GetNonce() {

@@ -9,7 +9,6 @@ import (
 
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/node/fanout"
-	"github.com/sabot-stream/sabot/internal/startup"
 	"github.com/sabot-stream/sabot/internal/worker/lane"
 )
 
@@ -25,34 +24,30 @@ type phases struct {
 	taskError error        // why the invocation no longer fans out
 }
 
-func (p *phases) run(ctx context.Context, flags startup.Flags) (Outcome, error) {
+func (p *phases) run(ctx context.Context) (Outcome, error) {
 	if p.invoke == nil || p.policy().MaxWorkers == 1 {
-		return p.runToEnd(ctx, flags)
+		return p.runToEnd(ctx)
 	}
 	notice := p.leader.host.Notice
 	for {
-		outcome, backlog, err := p.runUntilBehind(ctx, flags)
+		outcome, backlog, err := p.runUntilBehind(ctx)
 		if err != nil || outcome.finished() || backlog == nil {
 			return outcome, err
 		}
-		flags = flags.Applied()
 		notice(fmt.Sprintf("The job is %s rows behind, and one function processes %s per second: fanning out.",
 			humanize.Comma(backlog.Rows), humanize.Comma(int64(backlog.Rate))))
-		if outcome, err = p.fanOut(ctx, flags, *backlog); err != nil || outcome.finished() {
+		if outcome, err = p.fanOut(ctx, *backlog); err != nil || outcome.finished() {
 			return outcome, err
-		}
-		if outcome.replan != nil {
-			flags = flags.ForReplan(outcome.replan.Rejections)
 		}
 		if p.taskError != nil {
 			notice("The invocation continues without tasks: " + p.taskError.Error())
-			return p.runToEnd(ctx, flags)
+			return p.runToEnd(ctx)
 		}
 	}
 }
 
 // runUntilBehind runs the job alone. If it stops the job to fan out, it returns the backlog.
-func (p *phases) runUntilBehind(ctx context.Context, flags startup.Flags) (outcome Outcome, backlog *fanout.Backlog,
+func (p *phases) runUntilBehind(ctx context.Context) (outcome Outcome, backlog *fanout.Backlog,
 	err error) {
 	watching, stop := context.WithCancel(ctx)
 	var watcher sync.WaitGroup
@@ -65,20 +60,20 @@ func (p *phases) runUntilBehind(ctx context.Context, flags startup.Flags) (outco
 			driver().RequestStop()
 		}
 	})
-	outcome, err = p.runToEnd(ctx, flags)
+	outcome, err = p.runToEnd(ctx)
 	stop()
 	watcher.Wait()
 	return outcome, backlog, err
 }
 
 // fanOut runs one term with tasks in place of the local worker.
-func (p *phases) fanOut(ctx context.Context, flags startup.Flags, backlog fanout.Backlog) (Outcome, error) {
+func (p *phases) fanOut(ctx context.Context, backlog fanout.Backlog) (Outcome, error) {
 	l := p.leader
-	start, before, err := l.starter.start(ctx, l.tenure, flags)
+	start, before, err := l.starter.start(ctx, l.tenure)
 	if err != nil || start.Manifest == nil || start.Manifest.Ended {
 		return before, err
 	}
-	t := l.newTerm(flags, start, fanout.Tune)
+	t := l.newTerm(start, fanout.Tune)
 	config := fanout.Config{
 		Policy: p.policy(),
 		Invoke: p.invoke,

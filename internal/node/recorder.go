@@ -116,7 +116,7 @@ func (r *recorder) failureOf(ctx context.Context, err error) *pb.Incident {
 		err = fmt.Errorf("the job could not start: %w", errors.Join(err, r.starter.retrier.last))
 	case err == nil, err == context.Cause(ctx), noInput && r.flags.Invocation:
 		return nil
-	case r.flags.Fresh && !r.starter.continuesRun && !started:
+	case r.starter.next.Own.StartOver && !started:
 		return nil // the existing run is unaffected, and the user may have declined
 	}
 	if cause, _ := r.host.activity.watch.Outage(r.host.Clock.Now()); cause != "" && ctx.Err() != nil {

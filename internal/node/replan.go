@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot/internal/base"
-	"github.com/sabot-stream/sabot/internal/startup"
 )
 
 const (
@@ -19,16 +18,14 @@ const (
 )
 
 // replanning calls runTerm, and again for as long as it ends for a new plan.
-func (l *leader) replanning(ctx context.Context, flags startup.Flags,
-	runTerm func(startup.Flags) (Outcome, error)) (Outcome, error) {
+func (l *leader) replanning(ctx context.Context, runTerm func() (Outcome, error)) (Outcome, error) {
 	fingerprint, futile := "", 0
 	for {
-		outcome, err := runTerm(flags)
+		outcome, err := runTerm()
 		if err != nil || outcome.replan == nil {
 			return outcome, err
 		}
-		if l.hasRequests.Load() { // the next start settles some, and their clients wait
-			flags = flags.ForReplan(outcome.replan.Rejections)
+		if l.hasRequests.Load() { // the next start settles some, and their senders wait
 			if err := l.pause(ctx, 0); err != nil {
 				return outcome, err
 			}
@@ -38,13 +35,12 @@ func (l *leader) replanning(ctx context.Context, flags startup.Flags,
 		if outcome.Manifest.Fingerprint != fingerprint {
 			fingerprint, futile = outcome.Manifest.Fingerprint, 0
 		}
-		if flags.UntilIdle && futile >= maxFutileReplans {
+		if l.Flags.UntilIdle && futile >= maxFutileReplans {
 			return outcome, base.WithKind(base.Retry, errors.New("the tables of a mirror keep changing, so the job cannot "+
 				"catch up; nothing is lost, and the next run continues from the last checkpoint"))
 		}
-		flags = flags.ForReplan(outcome.replan.Rejections)
 		wait := min(firstReplanWait<<min(futile, 4), lastReplanWait)
-		if flags.Rejections != nil && futile == 0 { // the other results must not wait
+		if outcome.replan.Rejections != nil && futile == 0 { // the other results must not wait
 			wait = 0
 		}
 		if err := l.pause(ctx, wait); err != nil {

@@ -44,9 +44,8 @@ func (s Standalone) Run(ctx context.Context) (_ Outcome, err error) {
 
 	syncAddrs, stopSyncs := h.listenForSyncs(nil)
 	defer stopSyncs()
-	rehearse := func(ctx context.Context) error { return starter.rehearse(ctx, s.Flags) }
 	tenure, err := candidate{Election: s.Election, host: h, retrier: starter.retrier, standby: &standby{},
-		rehearse: rehearse, syncAddrs: syncAddrs}.lead(ctx)
+		rehearse: starter.rehearse, syncAddrs: syncAddrs}.lead(ctx)
 	if err != nil {
 		return Outcome{}, err
 	}
@@ -66,8 +65,8 @@ func (s Standalone) Run(ctx context.Context) (_ Outcome, err error) {
 		socket:   local,
 	}
 	recorder := recorder{host: h, starter: starter, flags: s.Flags}
-	run := func(flags startup.Flags) (Outcome, error) { return pair.runToEnd(ctx, flags) }
-	outcome, err := recorder.record(ctx, func() (Outcome, error) { return pair.leader.verifying(ctx, s.Flags, run) })
+	run := func() (Outcome, error) { return pair.runToEnd(ctx) }
+	outcome, err := recorder.record(ctx, func() (Outcome, error) { return pair.leader.verifying(ctx, run) })
 	return outcome, outcome.withFailedResults(s.Flags, err)
 }
 
@@ -81,18 +80,18 @@ type localPair struct {
 }
 
 // runToEnd runs terms until the job finishes, fails or is stopped.
-func (p localPair) runToEnd(ctx context.Context, flags startup.Flags) (Outcome, error) {
-	return p.leader.replanning(ctx, flags, func(flags startup.Flags) (Outcome, error) { return p.runPlan(ctx, flags) })
+func (p localPair) runToEnd(ctx context.Context) (Outcome, error) {
+	return p.leader.replanning(ctx, func() (Outcome, error) { return p.runPlan(ctx) })
 }
 
 // runPlan runs a term, and another one if more input arrived while the job was finishing.
-func (p localPair) runPlan(ctx context.Context, flags startup.Flags) (Outcome, error) {
+func (p localPair) runPlan(ctx context.Context) (Outcome, error) {
 	for {
-		start, before, err := p.leader.starter.start(ctx, p.leader.tenure, flags)
+		start, before, err := p.leader.starter.start(ctx, p.leader.tenure)
 		if err != nil || start.Manifest == nil {
 			return before, err
 		}
-		outcome, err := p.runTerm(ctx, flags, start)
+		outcome, err := p.runTerm(ctx, start)
 		continues := outcome.finished() && start.MoreInput && !outcome.StopRequested
 		if err != nil || !continues {
 			return outcome, err
@@ -100,17 +99,17 @@ func (p localPair) runPlan(ctx context.Context, flags startup.Flags) (Outcome, e
 	}
 }
 
-func (p localPair) runTerm(ctx context.Context, flags startup.Flags, start startup.Start) (Outcome, error) {
+func (p localPair) runTerm(ctx context.Context, start startup.Start) (Outcome, error) {
 	graph, err := p.leader.host.Job.Open(start.Manifest)
 	if err != nil {
 		return Outcome{}, err
 	}
 	config := p.worker
-	config.Name, config.Hold = "local", flags.Drain
+	config.Name, config.Hold = "local", p.leader.Flags.Drain
 	w := p.executor.newWorker(config, graph)
-	t := p.leader.newTerm(flags, start, nil)
+	t := p.leader.newTerm(start, nil)
 	t.ended = w.NotifyReaders
-	if flags.Drain {
+	if p.leader.Flags.Drain {
 		t.driver.RequestDrain()
 	}
 	toWorker, toCoordinator := coord.NewPipe()

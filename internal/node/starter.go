@@ -12,7 +12,8 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base"
-	"github.com/sabot-stream/sabot/internal/control/repair"
+	"github.com/sabot-stream/sabot/internal/control/request"
+	"github.com/sabot-stream/sabot/internal/coord"
 	"github.com/sabot-stream/sabot/internal/edit"
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/startup"
@@ -32,20 +33,21 @@ type starter struct {
 	env     *startup.Env
 	retrier *retrier
 	overlap *overlap // nil unless the process is an invocation
-	maxBad  float64
+	flags   startup.Flags
 	metrics io.Writer // receives CloudWatch metrics while the job waits for input; may be nil
 
-	first        *counts   // at the first start that succeeded; nil until then
-	failingSince time.Time // from the manifest that a start has found; zero if the job was healthy
-	isNew        bool      // the latest start has found no manifest
-	continuesRun bool      // the latest start was without --fresh, or has ignored it
+	next         startup.Attempt // with which the next start begins
+	first        *counts         // at the first start that succeeded; nil until then
+	failingSince time.Time       // from the manifest that a start has found; zero if the job was healthy
+	isNew        bool            // the latest start has found no manifest
 }
 
 // newStarter returns a starter, which the caller must close.
 func newStarter(h *host, c Coordination, p patience) *starter {
 	env := &startup.Env{Job: h.program, Bucket: h.Bucket, Store: h.store, Relist: c.Relist, Clock: h.Clock, Log: h.Log,
 		Notice: h.Notice, Confirm: c.Confirm, Home: c.Home, Reconnectors: c.Reconnectors}
-	return &starter{host: h, env: env, maxBad: c.MaxBad, retrier: &retrier{patience: p, process: h.Process}}
+	return &starter{host: h, env: env, flags: c.Flags, next: startup.Attempt{Own: c.Action},
+		retrier: &retrier{patience: p, process: h.Process}}
 }
 
 func (s *starter) close() {
@@ -59,21 +61,22 @@ func (s *starter) hasNeverStarted() bool { return s.isNew && s.host.activity.dri
 
 // rehearse fails if this process would refuse to resume the job. It runs before a takeover and
 // before standing by, so that a bad version fails while the old one still leads.
-func (s *starter) rehearse(ctx context.Context, flags startup.Flags) error {
+func (s *starter) rehearse(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, rehearsalTimeout)
 	defer cancel()
 	old, _, err := s.host.store.Read(ctx)
 	if err := s.host.clock.check(ctx); base.KindOf(err) == base.Invalid {
 		return err
 	}
-	if err != nil || flags.Fresh {
+	if err != nil || s.next.Own.StartOver {
 		return nil // the start reports errors
 	}
-	request, err := repair.Read(ctx, s.host.store)
-	if err != nil || (request.IsPending(old) && !request.HasOnlyRows()) {
+	requests, err := request.Owner.Read(ctx, s.host.store)
+	changesStart := func(r request.Request) bool { return !r.IsEmpty() && !r.HasOnlyRows() }
+	if err != nil || slices.ContainsFunc(request.Owner.Pending(requests, old), changesStart) {
 		return nil // the repair may be what lets this version resume
 	}
-	d, err := startup.Rehearse(ctx, s.env, flags, old)
+	d, err := startup.Rehearse(ctx, s.env, startup.Intent{Flags: s.flags, Action: s.next.Own}, old)
 	_, refused := errors.AsType[*startup.ResumeError](err)
 	if !refused && base.KindOf(err) == base.Invalid && !errors.Is(err, connectors.ErrNoInput) && ctx.Err() == nil {
 		return err // as for a script that does not compile
@@ -81,21 +84,20 @@ func (s *starter) rehearse(ctx context.Context, flags startup.Flags) error {
 	if !refused || d == nil || d.Verdict() == edit.Drain {
 		return nil // the leader may yet be drained
 	}
-	return startup.ExplainFresh(ctx, s.env, s.env.Job.Outline, old, err)
+	return startup.ExplainStartOver(ctx, s.env, s.env.Job.Outline, old, err)
 }
 
 // start prepares the first manifest to commit, retrying through outages. If the job has already
 // finished, it returns no manifest, but the job's outcome.
-func (s *starter) start(ctx context.Context, t tenure, flags startup.Flags) (start startup.Start, before Outcome,
-	err error) {
-	flags.StandbyOf = t.standbyOf
+func (s *starter) start(ctx context.Context, t tenure) (start startup.Start, before Outcome, err error) {
+	s.next.StandbyOf = t.standbyOf
 	for err == nil {
 		err = s.retrier.retry(ctx, func() (err error) {
-			start, before, err = s.try(ctx, flags)
+			start, before, err = s.try(ctx)
 			return err
 		})
 		none, ok := errors.AsType[*startup.NoInputError](err)
-		if !ok || !shouldAwaitInput(flags, none) {
+		if !ok || !shouldAwaitInput(s.flags, none) {
 			break
 		}
 		err = s.awaitInput(ctx, t, none)
@@ -111,8 +113,8 @@ func (s *starter) start(ctx context.Context, t tenure, flags startup.Flags) (sta
 	return start, before, nil
 }
 
-func (s *starter) try(ctx context.Context, flags startup.Flags) (start startup.Start, before Outcome, err error) {
-	head, flags, err := startup.ReadStart(ctx, s.env, flags)
+func (s *starter) try(ctx context.Context) (start startup.Start, before Outcome, err error) {
+	head, attempt, err := startup.ReadStart(ctx, s.env, s.flags, s.next)
 	if err != nil {
 		return start, before, fmt.Errorf("read the job's last checkpoint: %w", err)
 	}
@@ -129,74 +131,34 @@ func (s *starter) try(ctx context.Context, flags startup.Flags) (start startup.S
 	if us := last.GetFailingSinceUs(); us != 0 {
 		s.failingSince = time.UnixMicro(us)
 	}
-	d, start, err := s.decideAndApply(ctx, flags, head)
-	s.continuesRun = !d.Flags.Fresh
+	if previous := s.host.activity.driver.Load(); previous != nil && last.GetTerm() > previous.Manifest().GetTerm() {
+		attempt.Failed = nil // another invocation has run since, perhaps with another plan
+	}
+	d, start, err := startup.Begin(ctx, s.env, s.flags, attempt, head)
 	_, preparing := errors.AsType[*startup.ConnectorError](err)
 	lacksState := preparing && errors.Is(err, objstore.ErrNotFound) && last != nil
 	if lacksState && s.overlap != nil { // another invocation may have deleted it
-		err = s.overlap.checkFenced(ctx, flags, head.Version, last, err)
+		err = s.overlap.checkFenced(ctx, d.Intent.StartOver, head.Version, last, err)
 	}
 	if d.Mode == startup.Finished {
 		before = s.outcome(d.Plan, last)
-		before.AlreadyFinished, before.FreshDeletes = true, startup.FreshDeletes(ctx, s.env, d.Plan, last)
+		before.AlreadyFinished = true
+		before.StartOverDeletes = startup.StartOverDeletes(ctx, s.env, d.Plan, last)
 		return start, before, err
 	}
 	if err == nil {
 		return start, before, nil
 	}
-	err = startup.ExplainFresh(ctx, s.env, d.Plan, last, err)
-	if flags.Repair != "" && base.KindOf(err) == base.Invalid {
-		err = fmt.Errorf("%w\nThis start included a requested repair. Replace it with sabot repair, or withdraw it with "+
-			"sabot repair --cancel", err)
-	}
-	return start, s.outcome(d.Plan, last), err
+	return start, s.outcome(d.Plan, last), startup.ExplainStartOver(ctx, s.env, d.Plan, last, err)
 }
 
-// decideAndApply prepares a start and performs its actions. If these fail for the request of a client, it begins
-// again with that request refused.
-func (s *starter) decideAndApply(ctx context.Context, flags startup.Flags, head checkpoint.Head) (d startup.Decision,
-	start startup.Start, err error) {
-	if s.first == nil { // otherwise no process has died since the requests arrived
-		var forget func()
-		flags, forget = startup.CountAttempt(ctx, s.env, flags, head.Manifest)
-		defer func() {
-			if err != nil {
-				forget()
-			}
-		}()
+// endTerm prepares the next start. replan is nil unless the term has ended for a new plan.
+func (s *starter) endTerm(replan *coord.Replan) {
+	var failed []*pb.Rejection
+	if replan != nil {
+		failed = replan.Rejections
 	}
-	for {
-		if d, err = s.prepare(ctx, flags, head); err != nil {
-			return d, start, &startup.ConnectorError{Err: err, First: head.Manifest == nil}
-		}
-		if start, err = startup.Apply(ctx, s.env, d); err == nil || ctx.Err() != nil {
-			return d, start, err
-		}
-		var canRetry bool
-		if flags, canRetry = d.BlameRequests(flags, err); !canRetry {
-			return d, start, err
-		}
-	}
-}
-
-// prepare decides on a start. The first one of a process builds the failed results again that are
-// due.
-func (s *starter) prepare(ctx context.Context, flags startup.Flags, head checkpoint.Head) (startup.Decision, error) {
-	flags.MaxBad = s.maxBad
-	if s.first == nil {
-		flags.Retry = startup.DueForRetry(flags, head.Manifest, s.host.Clock.Now())
-	}
-	previous := s.host.activity.driver.Load()
-	if previous != nil && head.Manifest.GetTerm() > previous.Manifest().GetTerm() {
-		flags.Rejections = nil // another invocation has run since, perhaps with another plan
-	}
-	d, err := startup.Prepare(ctx, s.env, flags, head)
-	if err != nil && flags.Retry != nil && ctx.Err() == nil { // nobody has asked for them, so they must not stop the job
-		s.host.Log.Warn("could not build the failed results again", "results", flags.Retry, "error", err)
-		flags.Retry = nil
-		d, err = startup.Prepare(ctx, s.env, flags, head)
-	}
-	return d, err
+	s.next = s.next.NextTerm(failed)
 }
 
 // outcome returns the Outcome of a committed manifest, which may be nil.

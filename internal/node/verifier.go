@@ -8,7 +8,6 @@ import (
 
 	"github.com/sabot-stream/sabot/internal/control/fresh"
 	"github.com/sabot-stream/sabot/internal/control/verify"
-	"github.com/sabot-stream/sabot/internal/startup"
 	"github.com/sabot-stream/sabot/view"
 )
 
@@ -23,22 +22,21 @@ const (
 
 // verifying calls run, and continues the verification of the mirrors that ask for it. A failure of
 // that never fails the job.
-func (l *leader) verifying(ctx context.Context, flags startup.Flags, run func(startup.Flags) (Outcome, error)) (
-	Outcome, error) {
+func (l *leader) verifying(ctx context.Context, run func() (Outcome, error)) (Outcome, error) {
 	h := l.host
 	job := &verify.Job{Store: h.store, Outline: h.program.Outline, Log: h.Log}
 	switch {
-	case verify.Interval(job.Outline) == 0, flags.Drain, h.activity.monitor.Schedule.Woken: // a reader waits
-		return run(flags)
-	case flags.UntilIdle && !flags.Cluster:
-		return l.verifyWhenIdle(ctx, job, flags, run)
+	case verify.Interval(job.Outline) == 0, l.Flags.Drain, h.activity.monitor.Schedule.Woken: // a reader waits
+		return run()
+	case l.Flags.UntilIdle && !l.Flags.Cluster:
+		return l.verifyWhenIdle(ctx, job, run)
 	}
 	background, stop := context.WithCancel(ctx)
 	var verifier sync.WaitGroup
 	defer verifier.Wait()
 	defer stop()
 	verifier.Go(func() { l.keepVerifying(background, job) })
-	return run(flags)
+	return run()
 }
 
 // keepVerifying verifies the running job until ctx is canceled. It reaches the job as any reader
@@ -70,11 +68,11 @@ func (l *leader) keepVerifying(ctx context.Context, job *verify.Job) {
 
 // verifyWhenIdle calls run, and then verifies for a while. Whenever the job must catch up, it calls
 // run again.
-func (l *leader) verifyWhenIdle(ctx context.Context, job *verify.Job, flags startup.Flags,
-	run func(startup.Flags) (Outcome, error)) (outcome Outcome, err error) {
+func (l *leader) verifyWhenIdle(ctx context.Context, job *verify.Job,
+	run func() (Outcome, error)) (outcome Outcome, err error) {
 	h := l.host
 	isOver := func(o Outcome, err error) bool { return err != nil || o.StopRequested || o.finished() }
-	if outcome, err = run(flags); isOver(outcome, err) {
+	if outcome, err = run(); isOver(outcome, err) {
 		return outcome, err
 	}
 	work, stop := context.WithCancelCause(ctx)
@@ -90,7 +88,7 @@ func (l *leader) verifyWhenIdle(ctx context.Context, job *verify.Job, flags star
 	}()
 	job.Sync = func(ctx context.Context, _ bool) error {
 		if ctx.Err() == nil {
-			if outcome, err = run(flags.ForReplan(nil)); isOver(outcome, err) {
+			if outcome, err = run(); isOver(outcome, err) {
 				stop(errors.New("the job has stopped"))
 			}
 		}

@@ -63,13 +63,6 @@ func (script Script) ClientViews() map[string]bool {
 	return views
 }
 
-// Outcome records that a job has applied or refused the request of a client.
-type Outcome struct {
-	Request string   `json:"request"`          // its id
-	Refusal *Refusal `json:"refusal,omitzero"` // nil if it has taken effect
-	Undo    *Undo    `json:"undo,omitzero"`    // nil unless its views were still being built at the last start
-}
-
 // Refusal is the reason why a request has changed nothing.
 type Refusal struct {
 	State    string `json:"state"` // a SQLSTATE
@@ -82,17 +75,8 @@ func (r *Refusal) Error() string { return r.Message }
 
 // Undo holds what is needed to revert a request if the first build of one of its views fails.
 type Undo struct {
+	Request string   `json:"request"`          // its id
 	Built   []string `json:"built"`            // the views that it has created, replaced or indexed
 	Touched []string `json:"touched"`          // the views whose statements it has changed
 	Before  Script   `json:"before,omitempty"` // the earlier statements of these
-}
-
-// OutcomeOf returns the outcome of a request, or nil.
-func (p *Plan) OutcomeOf(request string) *Outcome {
-	for i := range p.Outcomes {
-		if p.Outcomes[i].Request == request {
-			return &p.Outcomes[i]
-		}
-	}
-	return nil
 }

@@ -59,6 +59,7 @@ func (n *Node) options() []byte {
 	n = new(*n)
 	n.Columns, n.Changelog, n.Timed = nil, false, false
 	n.Keeps = nil
+	n.SetTable("")
 	if n.Lookup != nil {
 		n.Lookup = new(*n.Lookup)
 		n.Lookup.Columns, n.Lookup.Version = nil, ""

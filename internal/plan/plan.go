@@ -36,8 +36,9 @@ type Plan struct {
 	// HasSecrets is set if an expression of Script contains a secret. It stays set for the rest of the
 	// run, because stored errors outlive edits. It is not part of the fingerprint.
 	HasSecrets bool `json:"has_secrets,omitzero"`
-	// Outcomes has the results of the latest requests of clients, oldest first. It is not part of the fingerprint.
-	Outcomes []Outcome `json:"outcomes,omitempty"`
+	// Undos can revert the statements of clients whose views were still being built at the last
+	// start. It is not part of the fingerprint.
+	Undos []Undo `json:"undos,omitempty"`
 	// Omitted names the failed views that an outline leaves out.
 	Omitted []string `json:"-"`
 	// Relations describes the tables, views and sinks of Script, and is not part of the fingerprint.
@@ -318,6 +319,11 @@ func (n *Node) IsCatalog() bool { return n.IsMirrorCatalog() || n.TakesRequests(
 
 // SourceSpec describes a source.
 type SourceSpec struct {
+	// Table is the name by which the user knows the source. An edit that reads the table again adds
+	// a twin with another name, such as orders.2. If Table is empty, it is the name of the node. It
+	// is not part of the fingerprint.
+	Table string `json:"table,omitempty"`
+
 	Identity string   `json:"identity,omitempty"`
 	Unique   []string `json:"unique,omitempty"` // a unique key; nil: unknown
 	TimeSpec

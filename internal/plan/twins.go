@@ -1,15 +1,33 @@
 package plan
 
-import "regexp"
+import (
+	"cmp"
+)
 
-var twinSuffix = regexp.MustCompile(`\.\d+$`)
+// TableName returns the name that a source shares with its twins. For any other node, it returns
+// the node's name.
+func (n *Node) TableName() string {
+	if n.Source == nil {
+		return n.Name
+	}
+	return cmp.Or(n.Source.Table, n.Name)
+}
 
-// TableOfSource returns the name of the table that a source reads. An edit that reads the table again adds a
-// twin source with a name such as orders.2.
-func TableOfSource(source string) string { return twinSuffix.ReplaceAllString(source, "") }
+// SetTable sets SourceSpec.Table if n is a source. It copies the spec, which other plans may share.
+func (n *Node) SetTable(table string) {
+	if n.Source != nil && n.Source.Table != table {
+		n.Source = new(*n.Source)
+		n.Source.Table = table
+	}
+}
 
-// TableName returns the name that a source shares with its twins.
-func (n *Node) TableName() string { return TableOfSource(n.Name) }
+// TableReadBy returns the table of a source. If the plan has no such source, it returns the name.
+func (p *Plan) TableReadBy(source string) string {
+	if n := p.Node(source); n != nil {
+		return n.TableName()
+	}
+	return source
+}
 
 // IsTwinOf reports whether two sources read the same table with the same connector. A source is its own twin.
 func (n *Node) IsTwinOf(other *Node) bool {

@@ -94,7 +94,8 @@ func (b *Builder) describeSource(n *plan.Node) error {
 }
 
 func sourceMistake(n *plan.Node, err error) error {
-	return base.WithKind(base.Invalid, &NodeError{At: n.At, Subject: fmt.Sprintf("source %q", n.Name), Reason: err.Error()})
+	subject := fmt.Sprintf("source %q", n.TableName())
+	return base.WithKind(base.Invalid, &NodeError{At: n.At, Subject: subject, Reason: err.Error()})
 }
 
 // normalizes reports whether n is one of the steps that addSource has put after a source of p.

@@ -73,7 +73,7 @@ func Compile(outline *plan.Plan, start Start) (*plan.Plan, error) {
 	c := &Compilation{
 		Start:   start,
 		Outline: outline,
-		Plan:    &plan.Plan{Job: outline.Job, Script: outline.Script, Outcomes: outline.Outcomes},
+		Plan:    &plan.Plan{Job: outline.Job, Script: outline.Script, Undos: outline.Undos},
 		Shared:  map[any]any{},
 		built:   make([]*plan.Node, len(outline.Nodes)),
 		sinks:   map[*plan.Node]plan.SinkSpec{},

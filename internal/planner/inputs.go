@@ -99,12 +99,12 @@ func (c *Compilation) describeOnce(n *plan.Node, declaration string, d *plan.Des
 // refreshed returns the columns of an earlier description, with the changes that a new snapshot of its table adopts.
 func (c *Compilation) refreshed(n *plan.Node, earlier plan.Description) (*arrow.Schema, error) {
 	recorded, err := schemacodec.Decode(earlier.Schema)
-	if dropped := c.Dropped[plan.TableOfSource(n.Name)]; dropped != nil && err == nil {
+	if dropped := c.Dropped[n.TableName()]; dropped != nil && err == nil {
 		isDropped := func(f arrow.Field) bool { return slices.Contains(dropped, f.Name) }
 		recorded = arrow.NewSchema(slices.DeleteFunc(recorded.Fields(), isDropped), new(recorded.Metadata()))
 	}
 	// A later revision may read the stored rows of a source, and so has the same types.
-	isSameTable := func(name string) bool { return plan.TableOfSource(name) == plan.TableOfSource(n.Name) }
+	isSameTable := func(name string) bool { return c.Earlier.TableReadBy(name) == n.TableName() }
 	if err != nil || !slices.ContainsFunc(c.Resnapshot, isSameTable) {
 		return recorded, err
 	}

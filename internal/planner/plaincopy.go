@@ -55,7 +55,8 @@ func (b *Builder) planPlainCopies(p *plan.Plan) (bypassed map[*plan.Node]bool, e
 			capture.Normalized = false
 			b.schemas[source.Name] = withoutGaps(b.schemas[source.Name])
 			if !path.logs { // a copy has no use for event time, and deletes have none
-				source.Source = &plan.SourceSpec{Identity: source.Source.Identity, SkipLost: source.Source.SkipLost, Capture: capture}
+				source.Source = &plan.SourceSpec{Table: source.Source.Table, Identity: source.Source.Identity,
+					SkipLost: source.Source.SkipLost, Capture: capture}
 			}
 		} else if capture.ChangesOnly {
 			bad = append(bad, sourceMistake(source, errChangesOnly))

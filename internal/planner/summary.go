@@ -52,9 +52,9 @@ func (g *Graph) Summary() string {
 			columns = append(columns, c.Name+" "+types.NameOfStored(c.Type))
 		}
 		for _, id := range r.Reads {
-			inputs = append(inputs, shownName(relations[id]))
+			inputs = append(inputs, g.shownName(relations[id]))
 		}
-		line := fmt.Sprintf("%s (%s)", shownName(r), strings.Join(columns, ", "))
+		line := fmt.Sprintf("%s (%s)", g.shownName(r), strings.Join(columns, ", "))
 		if inputs != nil {
 			line += " from " + strings.Join(inputs, ", ")
 		}
@@ -82,9 +82,9 @@ func (g *Graph) Summary() string {
 }
 
 // shownName returns the name of a relation. A file that a query names has none, because its URL may hold secrets.
-func shownName(r *plan.Relation) string {
+func (g *Graph) shownName(r *plan.Relation) string {
 	if r.Name == "" && r.Nodes != nil {
-		return plan.TableOfSource(r.Nodes[0])
+		return g.Plan.TableReadBy(r.Nodes[0])
 	}
 	return cmp.Or(r.Name, "a file")
 }

@@ -6,9 +6,11 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/base/dryrun"
+	"github.com/sabot-stream/sabot/internal/control/request"
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/planner"
 	"github.com/sabot-stream/sabot/internal/worker/lane"
+	"github.com/sabot-stream/sabot/objstore"
 )
 
 // Start is a decision whose actions have been performed.
@@ -18,9 +20,10 @@ type Start struct {
 	Graph    *planner.Graph
 	Manifest *pb.Manifest // to commit; nil if the job has finished
 
+	StartsOver bool // as in Intent
 	MustCommit bool // as in Decision
 	MoreInput  bool // new input must wait until the closing job has finished
-	// MoreRequests is set if requests of clients wait for another start, which should follow at once.
+	// MoreRequests is set if requests wait for another start, which should follow at once.
 	MoreRequests bool
 }
 
@@ -47,13 +50,16 @@ func Apply(ctx context.Context, env *Env, d Decision) (Start, error) {
 		var err error
 		switch action.Kind {
 		case StoreScript:
-			err = storeScript(ctx, env.Store, d.last, d.Plan)
+			err = storeScript(ctx, env.Store, d)
 		case SaveState:
 			err = env.Store.WriteCopy(ctx, d.saved.manifest, d.saved.pin)
 		case CheckBucket:
 			err = checkBucket(ctx, env)
 		case ClaimOutputs:
 			err = a.claimOutputs(ctx)
+			if err != nil && d.Intent.repairs.deletesOutput() && objstore.IsTransient(err) {
+				err = interrupted{err}
+			}
 		default:
 			if err = a.prepareJob(ctx, action); err != nil {
 				err = &ConnectorError{Err: err, First: d.last.Manifest == nil}
@@ -66,7 +72,7 @@ func Apply(ctx context.Context, env *Env, d Decision) (Start, error) {
 	if d.Manifest == nil {
 		return a.start, nil
 	}
-	a.start.MoreRequests = d.Flags.clients.deferred
+	a.start.MoreRequests = d.Intent.clients.deferred || d.Intent.repairs.deferred
 	a.handOver(ctx)
 	a.recordInstance(ctx, used)
 	if checkpoint.FilesSetAside(d.Manifest) < checkpoint.FilesSetAside(d.last.Manifest) {
@@ -88,7 +94,8 @@ func newApplier(env *Env, d Decision) *applier {
 		env:   env,
 		d:     d,
 		sinks: newSinkChecker(env, d.basis, d.Graph, d.Manifest),
-		start: Start{Last: d.last, Plan: d.Plan, Graph: d.Graph, Manifest: d.Manifest, MustCommit: d.MustCommit},
+		start: Start{Last: d.last, Plan: d.Plan, Graph: d.Graph, Manifest: d.Manifest, MustCommit: d.MustCommit,
+			StartsOver: d.Intent.StartOver},
 	}
 }
 
@@ -131,12 +138,12 @@ func (a *applier) claimOutputs(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if a.d.Flags.AllowStateLoss && acceptForeignRows(ctx, a.env, a.d.Plan, a.d.Manifest) {
+	if a.d.Intent.AllowStateLoss && acceptForeignRows(ctx, a.env, a.d.Plan, a.d.Manifest) {
 		a.start.MustCommit = true
 	}
 	deletions = append(deletions, a.replacedTables()...)
 	deletions = append(deletions, a.sinks.outgrownTables()...)
-	err = claim(ctx, a.env, a.d.Flags, a.d.Plan, a.d.last.Manifest, a.d.Manifest, deletions, a.sinks.recreateTables)
+	err = claim(ctx, a.env, a.d.Intent, a.d.Plan, a.d.last.Manifest, a.d.Manifest, deletions, a.sinks.recreateTables)
 	if err != nil {
 		return err
 	}
@@ -152,19 +159,22 @@ func (a *applier) recordSinks() {
 }
 
 func (a *applier) reconcile(ctx context.Context) ([]removal, error) {
-	c := reconciler{env: a.env, flags: a.d.Flags, inspected: a.sinks.inspected, graph: a.d.Graph,
+	c := reconciler{env: a.env, intent: a.d.Intent, inspected: a.sinks.inspected, graph: a.d.Graph,
 		old: a.d.last.Manifest, stored: a.d.basis.stored, manifest: a.d.Manifest}
 	return c.reconcile(ctx)
 }
 
-// storeScript commits the manifest of a finished run with another text of its SQL.
-func storeScript(ctx context.Context, store *checkpoint.Store, finished checkpoint.Head, edited *plan.Plan) error {
+// storeScript commits the manifest of a finished run with another text of its SQL, and with the
+// refusals of repairs.
+func storeScript(ctx context.Context, store *checkpoint.Store, d Decision) error {
+	finished := d.last
 	p, err := CommittedPlan(finished.Manifest)
 	if err != nil {
 		return err
 	}
-	p.Script, p.Relations = edited.Script, edited.Relations
+	p.Script, p.Relations = d.Plan.Script, d.Plan.Relations
 	next := checkpoint.TakeOver(finished.Manifest)
+	request.Owner.Settle(next.Instance, d.Intent.repairs.refused)
 	if next.Plan, err = p.Encode(); err != nil {
 		return err
 	}

@@ -18,11 +18,11 @@ import (
 
 // claimant is a run that is about to publish to a destination.
 type claimant struct {
-	self     connectors.Owner
-	earlier  []string // previous runs of the job in the same bucket; the run replaces their outputs
-	isNew    bool     // the run is new and has published nothing
-	fresh    bool     // the run was started with --fresh, and deletes the outputs of orphans
-	existing string   // RefuseExisting, AdoptExisting or ReplaceExisting
+	self       connectors.Owner
+	earlier    []string // previous runs of the job in the same bucket; the run replaces their outputs
+	isNew      bool     // the run is new and has published nothing
+	startsOver bool     // the run was started with --fresh, and deletes the outputs of orphans
+	existing   string   // RefuseExisting, AdoptExisting or ReplaceExisting
 }
 
 // isSelf reports whether o is this run or one of its predecessors.
@@ -67,7 +67,7 @@ func (c claimant) decide(owners []connectors.Owner, held []connectors.Published)
 			v.owners = append(v.owners, o) // its outputs are deleted once the new run is committed
 		case c.isOrphan(o) && len(outputs) == 0:
 			// The orphan has left nothing behind, so drop its record.
-		case c.isOrphan(o) && c.fresh, c.isNew && c.existing == ReplaceExisting:
+		case c.isOrphan(o) && c.startsOver, c.isNew && c.existing == ReplaceExisting:
 			v.remove = append(v.remove, outputs...)
 		case known || c.existing == AdoptExisting:
 			v.owners = append(v.owners, o)
@@ -80,7 +80,7 @@ func (c claimant) decide(owners []connectors.Owner, held []connectors.Published)
 }
 
 // newClaimant returns the claimant for manifest's run. old is the last committed manifest, or nil.
-func newClaimant(env *Env, flags Flags, old, manifest *pb.Manifest) claimant {
+func newClaimant(env *Env, intent Intent, old, manifest *pb.Manifest) claimant {
 	c := claimant{
 		self: connectors.Owner{
 			Job:   manifest.Job,
@@ -90,8 +90,8 @@ func newClaimant(env *Env, flags Flags, old, manifest *pb.Manifest) claimant {
 		},
 		isNew: old == nil || old.Run != manifest.Run || old.Cloned,
 		// Invocations may overlap, and to the slower one, the other's new run looks like an orphan.
-		fresh:    flags.Fresh && flags.Repair == "",
-		existing: flags.Existing,
+		startsOver: intent.StartOver && !intent.repairs.deletesOutput(),
+		existing:   intent.Existing,
 	}
 	if host, err := os.Hostname(); err == nil && !strings.Contains(c.self.State, "://") {
 		c.self.State += " on " + host
@@ -105,11 +105,11 @@ func newClaimant(env *Env, flags Flags, old, manifest *pb.Manifest) claimant {
 // claim registers the run as an owner of all its destinations before the first commit. It asks the
 // user once to confirm every deletion: the given deletions, replaced outputs, and the outputs that
 // --fresh deletes after the commit.
-func claim(ctx context.Context, env *Env, flags Flags, p *plan.Plan, old, manifest *pb.Manifest,
+func claim(ctx context.Context, env *Env, intent Intent, p *plan.Plan, old, manifest *pb.Manifest,
 	deletions []removal, confirmed func(context.Context) error) error {
-	c := newClaimant(env, flags, old, manifest)
+	c := newClaimant(env, intent, old, manifest)
 	var refused []error
-	if flags.Fresh && old != nil {
+	if intent.StartOver && old != nil {
 		files, err := published(ctx, env, p, old)
 		if err != nil {
 			return err
@@ -140,7 +140,7 @@ func claim(ctx context.Context, env *Env, flags Flags, p *plan.Plan, old, manife
 	if err := errors.Join(refused...); err != nil {
 		return err
 	}
-	if err := confirm(ctx, env, flags, deletions); err != nil {
+	if err := confirm(ctx, env, intent, lostByStartingOver(ctx, env, intent, p, old), deletions); err != nil {
 		return err
 	}
 	// The caller may replace a table now. The new one has no owners yet, so the claim must follow.

@@ -46,7 +46,7 @@ func TestClaims(t *testing.T) {
 			refused: []string{"r1"},
 		},
 		"state lost, --fresh": {
-			claim:   claimant{isNew: true, fresh: true},
+			claim:   claimant{isNew: true, startsOver: true},
 			owners:  []connectors.Owner{r1},
 			held:    []connectors.Owner{r1},
 			want:    []connectors.Owner{me},
@@ -64,13 +64,13 @@ func TestClaims(t *testing.T) {
 			want:   []connectors.Owner{me},
 		},
 		"--fresh keeps the earlier run until the new one is committed": {
-			claim:  claimant{isNew: true, fresh: true, earlier: []string{"r1"}},
+			claim:  claimant{isNew: true, startsOver: true, earlier: []string{"r1"}},
 			owners: []connectors.Owner{r1},
 			held:   []connectors.Owner{r1},
 			want:   []connectors.Owner{r1, me},
 		},
 		"--fresh removes adopted outputs": {
-			claim:   claimant{isNew: true, fresh: true, earlier: []string{"r1"}},
+			claim:   claimant{isNew: true, startsOver: true, earlier: []string{"r1"}},
 			owners:  []connectors.Owner{r0, r1, other},
 			held:    []connectors.Owner{r0, r1, other},
 			want:    []connectors.Owner{r1, other, me},
@@ -90,7 +90,7 @@ func TestClaims(t *testing.T) {
 			refused: []string{"r1"},
 		},
 		"another bucket, --fresh alone": {
-			claim:   claimant{isNew: true, fresh: true},
+			claim:   claimant{isNew: true, startsOver: true},
 			owners:  []connectors.Owner{moved},
 			held:    []connectors.Owner{moved},
 			want:    []connectors.Owner{me},
@@ -104,7 +104,7 @@ func TestClaims(t *testing.T) {
 			removed: []string{"r1"},
 		},
 		"a folder without a record, --fresh": {
-			claim:   claimant{isNew: true, fresh: true},
+			claim:   claimant{isNew: true, startsOver: true},
 			owners:  []connectors.Owner{unrecorded},
 			held:    []connectors.Owner{unrecorded},
 			want:    []connectors.Owner{me},
@@ -118,7 +118,7 @@ func TestClaims(t *testing.T) {
 			refused: []string{"r9"},
 		},
 		"another job, --fresh": {
-			claim:   claimant{isNew: true, fresh: true},
+			claim:   claimant{isNew: true, startsOver: true},
 			owners:  []connectors.Owner{other},
 			held:    []connectors.Owner{other},
 			want:    []connectors.Owner{me},
@@ -180,10 +180,10 @@ func TestClaimWithoutAnAnswer(t *testing.T) {
 	env := &Env{Clock: clock.Real(), Log: slog.New(slog.DiscardHandler)}
 	manifest := &pb.Manifest{Job: "j", Run: "r1"}
 	confirmed := func(context.Context) error { return nil }
-	if err := claim(t.Context(), env, Flags{}, p, manifest, manifest, nil, confirmed); err != nil {
+	if err := claim(t.Context(), env, Intent{}, p, manifest, manifest, nil, confirmed); err != nil {
 		t.Errorf("a continued run: %v", err)
 	}
-	err := claim(t.Context(), env, Flags{}, p, nil, manifest, nil, confirmed)
+	err := claim(t.Context(), env, Intent{}, p, nil, manifest, nil, confirmed)
 	if err == nil || !strings.Contains(err.Error(), "no route to host") {
 		t.Errorf("a new run: error %v, want the destination's error", err)
 	}

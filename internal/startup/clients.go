@@ -2,19 +2,17 @@ package startup
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"fmt"
 	"maps"
-	"math"
 	"slices"
 	"strings"
 
 	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/control/clientview"
+	"github.com/sabot-stream/sabot/internal/control/request"
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/planner"
 )
@@ -25,77 +23,34 @@ import (
 
 // clientEdit holds the statements of clients for one attempt to start.
 type clientEdit struct {
-	stored   *plan.Plan // of the last manifest; nil if that has no client views
-	script   plan.Script
-	outcomes []plan.Outcome
+	stored *plan.Plan // of the last manifest; nil if that has no client views
+	script plan.Script
+	undos  []plan.Undo
 
-	applied  []clientview.Request
+	applied  []request.Request
 	refused  []string // the reasons, quoted because they may repeat a client's text
-	settled  uint64   // the number of the last request that is applied or refused; 0: none in this start
+	outcomes []*pb.Outcome
 	deferred bool     // further requests must wait for the next start
 	touched  []string // views whose statements a request or an undo has changed
 	retried  []string // views that a client has asked to build again
 	undone   []string // views that are removed, because their first build has failed
 }
 
-// prepareWithClients is prepare for a job that may have client views.
-func prepareWithClients(ctx context.Context, env *Env, flags Flags, last checkpoint.Head) (Decision, error) {
-	stored, err := storedClients(env, flags, last.Manifest)
-	if err != nil {
-		return Decision{Plan: env.Job.Outline, Flags: flags}, err
-	}
-	if again, ok := flags.withNewSnapshots(stored.stored); ok {
-		d, err := prepare(ctx, env, again, last, stored.withRequests(env.Job.Outline, again, last.Manifest))
-		if err == nil || ctx.Err() != nil || base.KindOf(err) == base.Retry {
-			return d, err
-		}
-		env.Log.Warn("could not read a changed table again", "error", err)
-	}
-	if reverted, ok := stored.undoFailedBuilds(flags, last.Manifest); ok {
-		d, err := prepare(ctx, env, flags, last, reverted)
-		if err == nil || isFinal(ctx, err) {
-			return d, err
-		}
-		// The earlier definition cannot be built without loss, so the view is set aside instead.
-		env.Log.Warn("could not undo the statement of a client", "error", err)
-	}
-	for {
-		e := stored.withRequests(env.Job.Outline, flags, last.Manifest)
-		d, err := prepare(ctx, env, flags, last, e)
-		if err == nil {
-			e.noticeRefusals(env)
-		}
-		if err == nil || isFinal(ctx, err) {
-			return d, err
-		}
-		var canRetry bool
-		if flags, canRetry = e.blame(flags, err); !canRetry {
-			return d, err
-		}
-	}
-}
-
-// isFinal reports whether another attempt with other client views is pointless after an error.
-func isFinal(ctx context.Context, err error) bool {
-	_, isRejected := errors.AsType[rejected](err)
-	return isRejected || ctx.Err() != nil
-}
-
 // storedClients returns the statements of clients that a start from last, which may be nil, begins with.
-func storedClients(env *Env, flags Flags, last *pb.Manifest) (e clientEdit, err error) {
+func storedClients(env *Env, intent Intent, last *pb.Manifest) (e clientEdit, err error) {
 	outline := env.Job.Outline
 	if checkpoint.SourceOf(last, plan.RequestsSource) == nil {
 		return e, nil
 	}
 	if e.stored, err = CommittedPlan(last); err != nil {
-		if flags.Fresh { // it is also the remedy for a plan that is lost
+		if intent.StartOver { // it is also the remedy for a plan that is lost
 			return clientEdit{}, nil
 		}
 		return e, err
 	}
 	views := e.stored.Script.ClientViews()
 	if !outline.TakesRequests() {
-		if len(views) == 0 || flags.AllowStateLoss || flags.Fresh {
+		if len(views) == 0 || intent.AllowStateLoss || intent.StartOver {
 			return e, nil
 		}
 		why := "the script no longer has SET client_views = true, which drops the views that clients have created: " +
@@ -109,11 +64,10 @@ func storedClients(env *Env, flags Flags, last *pb.Manifest) (e clientEdit, err 
 		}
 	}
 	e.script = slices.DeleteFunc(e.stored.Script.OfClients(), func(s plan.Statement) bool { return !views[s.Client.View] })
-	e.outcomes = slices.Clone(e.stored.Outcomes)
-	for i, o := range e.outcomes {
+	for _, undo := range e.stored.Undos {
 		// Once a client has been told of its success, a later build must not undo its request.
-		if o.Undo != nil && !isBuildingAny(last, e.stored, o.Undo.Built) {
-			e.outcomes[i].Undo = nil
+		if isBuildingAny(last, e.stored, undo.Built) {
+			e.undos = append(e.undos, undo)
 		}
 	}
 	return e, nil
@@ -125,63 +79,58 @@ func isBuildingAny(manifest *pb.Manifest, p *plan.Plan, views []string) bool {
 
 // undoFailedBuilds reverts the requests whose views the rejections have failed in their first build. It reports
 // whether there are any.
-func (e clientEdit) undoFailedBuilds(flags Flags, last *pb.Manifest) (_ clientEdit, found bool) {
-	if e.stored == nil || flags.Rejections == nil {
+func (e clientEdit) undoFailedBuilds(intent Intent, last *pb.Manifest) (_ clientEdit, found bool) {
+	if e.stored == nil || intent.Rejections == nil {
 		return e, false
 	}
 	causes := map[string]string{} // by view
-	for _, r := range flags.Rejections {
+	for _, r := range intent.Rejections {
 		for _, n := range resultsFailedBy(e.stored, last, r) {
 			if n.View != nil && clientview.Progress(last, e.stored, n.View.Name) != "" {
 				causes[n.View.Name] = cmp.Or(causes[n.View.Name], r.Error)
 			}
 		}
 	}
-	e.outcomes = slices.Clone(e.outcomes)
-	for i, o := range e.outcomes {
-		if o.Undo == nil {
+	undos := e.undos
+	e.undos = nil
+	for _, undo := range undos {
+		failed := slices.IndexFunc(undo.Built, func(view string) bool { return causes[view] != "" })
+		earlier := request.Clients.OutcomeOf(last, undo.Request)
+		if failed < 0 || earlier == nil { // Without an outcome, no client can learn of the undo.
+			e.undos = append(e.undos, undo)
 			continue
 		}
-		failed := slices.IndexFunc(o.Undo.Built, func(view string) bool { return causes[view] != "" })
-		if failed < 0 {
-			continue
-		}
-		isTouched := func(s plan.Statement) bool { return slices.Contains(o.Undo.Touched, s.Client.View) }
-		e.script = append(slices.DeleteFunc(slices.Clone(e.script), isTouched), o.Undo.Before...)
-		e.touched = append(e.touched, o.Undo.Touched...)
-		for _, view := range o.Undo.Built {
-			if !o.Undo.Before.ClientViews()[view] {
+		isTouched := func(s plan.Statement) bool { return slices.Contains(undo.Touched, s.Client.View) }
+		e.script = append(slices.DeleteFunc(slices.Clone(e.script), isTouched), undo.Before...)
+		e.touched = append(e.touched, undo.Touched...)
+		for _, view := range undo.Built {
+			if !undo.Before.ClientViews()[view] {
 				e.undone = append(e.undone, view)
 			}
 		}
-		view := o.Undo.Built[failed]
+		view := undo.Built[failed]
 		refusal := refusalOf(sqlstate.DataException, fmt.Sprintf("the view %q has failed while it was built, so the "+
 			"statement is undone: %s", view, causes[view]))
-		e.outcomes[i], found = plan.Outcome{Request: o.Request, Refusal: refusal}, true
+		e.outcomes = append(e.outcomes, request.Request{Number: earlier.Number, ID: earlier.Id}.Outcome(refusal))
+		found = true
 	}
 	return e, found
 }
 
 // withRequests applies as many of the pending requests as can share one edit.
-func (e clientEdit) withRequests(outline *plan.Plan, flags Flags, last *pb.Manifest) clientEdit {
-	if last == nil { // any requests were meant for a deleted job of the same name
-		for _, r := range flags.Requests {
-			e.settled = max(e.settled, min(r.Number, math.MaxUint32))
-		}
-	}
-	pending := clientview.Pending(flags.Requests, last)
-	if len(pending) == 0 || !outline.TakesRequests() {
+func (e clientEdit) withRequests(outline *plan.Plan, a Attempt, intent Intent, last *pb.Manifest) clientEdit {
+	pending := request.Clients.Pending(a.ofClients, last)
+	if len(pending) == 0 {
 		return e
 	}
 	// Requests get an edit of their own. Neither the owner nor a client can then permit the other's loss.
-	if e.stored == nil || e.stored.Program != outline.Program || flags.changesJob() || last.Recovery != nil {
+	if e.stored == nil || e.stored.Program != outline.Program || intent.changesJob() || last.Recovery != nil {
 		e.deferred = true
 		return e
 	}
-	e.outcomes = slices.Clone(e.outcomes)
 	for _, r := range pending {
 		var change clientview.Change
-		refusal := flags.refusals[r.ID]
+		refusal := a.refusals[r.ID]
 		if refusal == nil {
 			job := clientview.Job{Stored: e.stored, Manifest: last, Script: slices.Concat(outline.Script, e.script)}
 			var err error
@@ -191,20 +140,18 @@ func (e clientEdit) withRequests(outline *plan.Plan, flags Flags, last *pb.Manif
 		if len(e.applied) > 0 {
 			// A refusal may depend on an earlier request, which the compiler may yet refuse.
 			isDependent := refusal != nil || len(change.Touched) == 0 || overlap(e.touched, change.Touched)
-			if flags.oneRequest || isDependent || r.AllowStateLoss != e.applied[0].AllowStateLoss {
+			if a.oneRequest || isDependent || r.AllowStateLoss != e.applied[0].AllowStateLoss {
 				e.deferred = true
 				break
 			}
 		}
-		e.settled = r.Number
+		e.outcomes = append(e.outcomes, r.Outcome(refusal))
 		if refusal != nil {
-			e.outcomes = append(e.outcomes, plan.Outcome{Request: r.ID, Refusal: refusal})
 			e.refused = append(e.refused, fmt.Sprintf("%.300q", refusal.Message))
 			continue
 		}
 		e.accept(r, change)
 	}
-	e.outcomes = e.outcomes[max(0, len(e.outcomes)-clientview.MaxOutcomes):]
 	return e
 }
 
@@ -215,19 +162,15 @@ func (e clientEdit) noticeRefusals(env *Env) {
 	}
 }
 
-func (e *clientEdit) accept(r clientview.Request, change clientview.Change) {
-	for i, o := range e.outcomes {
-		if o.Undo != nil && overlap(o.Undo.Touched, change.Touched) { // its undo would also revert this request
-			e.outcomes[i].Undo = nil
-		}
-	}
-	outcome := plan.Outcome{Request: r.ID}
+func (e *clientEdit) accept(r request.Request, change clientview.Change) {
+	// An earlier undo of the same views would also revert this request.
+	isOutdated := func(u plan.Undo) bool { return overlap(u.Touched, change.Touched) }
+	e.undos = slices.DeleteFunc(slices.Clone(e.undos), isOutdated)
 	if len(change.Built) > 0 {
 		isUntouched := func(s plan.Statement) bool { return !slices.Contains(change.Touched, s.Client.View) }
-		outcome.Undo = &plan.Undo{Built: change.Built, Touched: change.Touched}
-		outcome.Undo.Before = slices.DeleteFunc(slices.Clone(e.script), isUntouched)
+		before := slices.DeleteFunc(slices.Clone(e.script), isUntouched)
+		e.undos = append(e.undos, plan.Undo{Request: r.ID, Built: change.Built, Touched: change.Touched, Before: before})
 	}
-	e.outcomes = append(e.outcomes, outcome)
 	e.script = change.Script.OfClients()
 	e.applied = append(e.applied, r)
 	e.touched = append(e.touched, change.Touched...)
@@ -239,67 +182,64 @@ func overlap(a, b []string) bool {
 }
 
 // changesJob reports whether a start has a reason of its own to edit the job.
-func (f Flags) changesJob() bool {
-	return f.Fresh || f.AllowStateLoss || len(f.Resnapshot)+len(f.Rebuild)+len(f.Rejections)+len(f.Retry) > 0
+func (in Intent) changesJob() bool {
+	return in.IsRepair() || in.AllowStateLoss || len(in.repairs.applied)+len(in.Rejections)+len(in.Retry) > 0
 }
 
 // hasApplied reports whether a statement stems from a request of this start.
 func (e clientEdit) hasApplied(s plan.Statement) bool {
-	return slices.ContainsFunc(e.applied, func(r clientview.Request) bool { return r.ID == s.Client.Request })
+	return slices.ContainsFunc(e.applied, func(r request.Request) bool { return r.ID == s.Client.Request })
 }
 
-// extend returns the outline with the statements of clients, and the flags that their requests imply.
-func (e clientEdit) extend(outline *plan.Plan, flags Flags) (*plan.Plan, Flags) {
+// withStatements adds the pending requests of clients to an intent.
+func (a Attempt) withStatements(in Intent, outline *plan.Plan, last *pb.Manifest) Intent {
 	if !outline.TakesRequests() {
-		return outline, flags
+		in.clients = clientEdit{}
+		return in
+	}
+	e := in.clients.withRequests(outline, a, in, last)
+	in.clients = e
+	if len(e.applied) > 0 {
+		in.AllowStateLoss = e.applied[0].AllowStateLoss
+		views := e.script.ClientViews() // a later statement may have dropped one
+		in.Rebuild = slices.DeleteFunc(slices.Clone(e.retried), func(view string) bool { return !views[view] })
+	}
+	return in
+}
+
+// extend returns the outline with the statements of clients.
+func (e clientEdit) extend(outline *plan.Plan) *plan.Plan {
+	if !outline.TakesRequests() {
+		return outline
 	}
 	extended := *outline
-	extended.Script, extended.Outcomes = slices.Concat(outline.Script, e.script), e.outcomes
-	flags.clients = e
-	if len(e.applied) > 0 {
-		flags.AllowStateLoss = e.applied[0].AllowStateLoss
-		views := e.script.ClientViews() // a later statement may have dropped one
-		flags.Rebuild = slices.DeleteFunc(slices.Clone(e.retried), func(view string) bool { return !views[view] })
-	}
-	return &extended, flags
+	extended.Script = slices.Concat(outline.Script, e.script)
+	extended.Undos = e.undos
+	return &extended
 }
 
-// BlameRequests returns the flags for another attempt, if the actions of a decision have failed and the requests of
-// clients may be the cause.
-func (d Decision) BlameRequests(flags Flags, err error) (_ Flags, canRetry bool) {
-	if kind := base.KindOf(err); kind == base.Fenced || d.Flags.clients.applied == nil {
-		return flags, false
-	}
-	flags.refusals, flags.oneRequest = d.Flags.refusals, d.Flags.oneRequest
-	return d.Flags.clients.blame(flags, err)
-}
-
-// blame returns the flags for the next attempt after an error. If the requests are innocent, the attempt without
-// any of them fails too, so that none is settled.
-func (e clientEdit) blame(flags Flags, err error) (_ Flags, canRetry bool) {
+// blameStatements returns the next attempt after an edit that has applied requests has failed.
+func (a Attempt) blameStatements(e clientEdit, err error) Attempt {
 	mistakes, _ := errors.AsType[planner.ClientErrors](err)
 	for _, m := range mistakes {
 		if e.hasApplied(m.Statement) {
 			refusal := refusalOf(sqlstate.Code(m.State), m.Message)
 			refusal.Position, refusal.Offset = m.Position, m.Offset
-			return flags.refusing(m.Statement.Client.Request, refusal), true
+			return a.refusing(m.Statement.Client.Request, refusal)
 		}
 	}
-	switch len(e.applied) {
-	case 0:
-		return flags, false
-	case 1:
-		return flags.refusing(e.applied[0].ID, explainToClient(err)), true
+	if len(e.applied) == 1 {
+		return a.refusing(e.applied[0].ID, explainToClient(err))
 	}
-	flags.oneRequest = true
-	return flags, true
+	a.oneRequest = true
+	return a
 }
 
-func (f Flags) refusing(request string, why *plan.Refusal) Flags {
-	earlier := f.refusals
-	f.refusals = map[string]*plan.Refusal{request: why}
-	maps.Copy(f.refusals, earlier)
-	return f
+func (a Attempt) refusing(id string, why *plan.Refusal) Attempt {
+	earlier := a.refusals
+	a.refusals = map[string]*plan.Refusal{id: why}
+	maps.Copy(a.refusals, earlier)
+	return a
 }
 
 // explainToClient converts the error of a start. Its remedies are meant for the owner of the job.

@@ -39,7 +39,7 @@ func areClientViews(p *plan.Plan, results []*plan.Node) bool {
 
 // clientSourceRejections returns a rejection for each source that could not be described, unless
 // one of them may yet respond.
-func (a *attempt) clientSourceRejections() (all []*pb.Rejection) {
+func (a *analysis) clientSourceRejections() (all []*pb.Rejection) {
 	for _, name := range slices.Sorted(maps.Keys(a.input.Failed)) {
 		err := a.input.Failed[name]
 		if base.KindOf(err) == base.Retry {
@@ -52,7 +52,7 @@ func (a *attempt) clientSourceRejections() (all []*pb.Rejection) {
 
 // findChangedColumns returns a rejection for each column in use that a migration has renamed or
 // retyped, if the plan no longer fits its tables. An edit would fail before any reader could report it.
-func (a *attempt) findChangedColumns() (all []*pb.Rejection) {
+func (a *analysis) findChangedColumns() (all []*pb.Rejection) {
 	hasClientViews := len(a.facts.Stored.Script.ClientViews()) > 0
 	for _, source := range a.input.Sources {
 		was, known := a.continuedCapture(source)
@@ -78,21 +78,24 @@ func (a *attempt) findChangedColumns() (all []*pb.Rejection) {
 	return all
 }
 
-// withNewSnapshots returns the flags of a start that reads the changed tables again, instead of
-// setting their readers aside. It returns false unless that may remedy all rejections.
-func (f Flags) withNewSnapshots(stored *plan.Plan) (Flags, bool) {
-	if stored == nil || len(f.Rejections) == 0 {
-		return f, false
+// withNewSnapshots returns the intent of a start that reads the changed tables again, instead of
+// setting their readers aside. It returns false unless that may remedy all rejections. earlier
+// lists the rejections of the term before, which a snapshot has not remedied.
+func (in Intent) withNewSnapshots(earlier []*pb.Rejection) (Intent, bool) {
+	stored := in.clients.stored
+	if stored == nil || len(in.Rejections) == 0 {
+		return in, false
 	}
 	var tables []string
-	for _, r := range f.Rejections {
+	for _, r := range in.Rejections {
 		source := stored.Node(r.Operator)
-		hasBeenTried := slices.ContainsFunc(f.earlierRejections, func(e *pb.Rejection) bool { return e.Error == r.Error })
+		hasBeenTried := slices.ContainsFunc(earlier, func(e *pb.Rejection) bool { return e.Error == r.Error })
 		if r.Cause != pb.Rejection_CHANGED_TABLE || hasBeenTried || source == nil || !isRepeatable(source) {
-			return f, false
+			return in, false
 		}
-		tables = append(tables, plan.TableOfSource(r.Operator))
+		tables = append(tables, source.TableName())
 	}
-	f.Rejections, f.Resnapshot = nil, slices.Compact(slices.Sorted(slices.Values(slices.Concat(f.Resnapshot, tables))))
-	return f, true
+	in.Rejections = nil
+	in.Resnapshot = slices.Compact(slices.Sorted(slices.Values(slices.Concat(in.Resnapshot, tables))))
+	return in, true
 }

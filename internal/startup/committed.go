@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"iter"
+	"regexp"
 	"slices"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -24,7 +25,25 @@ func CommittedPlan(manifest *pb.Manifest) (*plan.Plan, error) {
 	if err := json.Unmarshal(manifest.Plan, &p); err != nil {
 		return nil, base.WithKind(base.Corrupt, fmt.Errorf("decode the plan of the last checkpoint: %w", err))
 	}
+	upgradeTwins(&p)
 	return &p, nil
+}
+
+// earlierTwin excludes the six digits of the hash in the name of a file's source.
+var earlierTwin = regexp.MustCompile(`^(.+)\.\d{1,5}$`)
+
+// upgradeTwins sets plan.SourceSpec.Table in a plan that was stored before that field existed.
+func upgradeTwins(p *plan.Plan) {
+	for _, n := range p.Nodes {
+		if n.Source == nil || n.Source.Table != "" {
+			continue
+		}
+		isGenerated := p.Connectors[n.Name].TableName != plan.TableName{} // by SQL
+		wasRenamed := p.Origins[n.Name].Written != ""
+		if m := earlierTwin.FindStringSubmatch(n.Name); m != nil && (isGenerated || wasRenamed) {
+			n.SetTable(m[1])
+		}
+	}
 }
 
 // CommittedSchemas returns the manifest's source schemas by source name.
@@ -40,8 +59,8 @@ func CommittedSchemas(manifest *pb.Manifest) (map[string]*arrow.Schema, error) {
 	return out, nil
 }
 
-// StartsOver reports whether a recovery has discarded the state of old, which may be nil.
-func StartsOver(old *pb.Manifest) bool { return old.GetRecovery().GetFromStart() }
+// IsEmptied reports whether a recovery has discarded the state of old, which may be nil.
+func IsEmptied(old *pb.Manifest) bool { return old.GetRecovery().GetFromStart() }
 
 // knownOf returns a source's committed description, or nil.
 func knownOf(manifest *pb.Manifest, source string) *connectors.Known {

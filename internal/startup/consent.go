@@ -23,7 +23,7 @@ type savedState struct {
 
 // protectState applies these rules to the failures that the first manifest records, whichever step
 // of the start has found them.
-func (a *attempt) protectState() error {
+func (a *analysis) protectState() error {
 	if a.resumed == nil {
 		return nil
 	}
@@ -42,8 +42,8 @@ func (a *attempt) protectState() error {
 				"build again: %s", r.Name, r.Failure.Error))
 		}
 	}
-	if reasons != nil && !a.flags.ownerAcceptsLoss() {
-		return a.facts.cannotResume(reasons, setAsideHelp)
+	if reasons != nil && !a.intent.ownerAcceptsLoss {
+		return explained{a.facts.cannotResume(reasons, setAsideHelp)}
 	}
 	if endangered == nil || a.isDamaged() {
 		return nil
@@ -60,9 +60,9 @@ func (a *attempt) protectState() error {
 
 // viewsAffectedByClients returns the views that clients have changed in this start, or can have
 // made fail.
-func (a *attempt) viewsAffectedByClients() []string {
-	views := slices.Clone(a.flags.clients.touched)
-	for _, r := range a.flags.Rejections {
+func (a *analysis) viewsAffectedByClients() []string {
+	views := slices.Clone(a.intent.clients.touched)
+	for _, r := range a.intent.Rejections {
 		isInQuery := r.Cause == pb.Rejection_OPERATOR || r.Cause == pb.Rejection_CRASHES
 		followsJob := false // a client may have dropped or changed the view of that job
 		if n := a.stored.Node(r.Operator); n != nil {
@@ -80,17 +80,11 @@ func (a *attempt) viewsAffectedByClients() []string {
 	return views
 }
 
-// ownerAcceptsLoss reports whether the process was started with --allow-state-loss. The consent of
-// a client covers only the effects of its own request.
-func (f Flags) ownerAcceptsLoss() bool {
-	return f.hadAllowStateLoss || (f.AllowStateLoss && len(f.clients.applied) == 0)
-}
-
 // releaseSavepoints removes the savepoints whose failed views a client has dropped or replaced, or
 // the owner has given up. If a view goes in any other way, its savepoint stays like one of the
 // user's.
-func (a *attempt) releaseSavepoints() {
-	if len(a.flags.clients.applied) == 0 && !a.flags.AllowStateLoss {
+func (a *analysis) releaseSavepoints() {
+	if len(a.intent.clients.applied) == 0 && !a.intent.AllowStateLoss {
 		return
 	}
 	before, after := checkpoint.FailureSavepoints(a.facts.Last.Manifest), checkpoint.FailureSavepoints(a.Manifest)

@@ -2,51 +2,54 @@ package startup
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"slices"
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/control/request"
 	"github.com/sabot-stream/sabot/internal/edit"
 	"github.com/sabot-stream/sabot/internal/plan"
 )
 
 // Decide returns the course of a start, a refusal, or the next fact that it needs. It does no I/O,
 // and modifies none of the facts.
-func Decide(facts Facts, flags Flags) Decision {
-	d, err := decideFlags(&facts, flags)
+func Decide(facts Facts, intent Intent) Decision {
+	d, err := resolveIntent(&facts, intent)
 	if err != nil {
 		return d.conclude(err)
 	}
-	a := attempt{Decision: d, basis: basis{flags: d.Flags, input: facts.Input}, facts: &facts}
+	a := analysis{Decision: d, basis: basis{intent: d.Intent, input: facts.Input}, facts: &facts}
 	err = a.build()
 	return a.conclude(err)
 }
 
-// decideFlags begins a decision with the resolved plan and the flags that apply to it. It asks for
-// the facts that do not depend on the sources.
-func decideFlags(facts *Facts, flags Flags) (d Decision, err error) {
+// resolveIntent begins a decision with the resolved plan and the sources to read again. It asks
+// for the facts that do not depend on the sources.
+func resolveIntent(facts *Facts, intent Intent) (d Decision, err error) {
 	last := facts.Last.Manifest
-	d = Decision{Plan: facts.Outline, last: facts.Last}
-	d.Flags, d.Notices = flags.afterStandby(last)
+	d = Decision{Intent: intent, Plan: facts.Outline, last: facts.Last}
 	if facts.Deferred {
-		if d.Flags.Resnapshot, err = resolveResnapshots(d.Flags.Resnapshot, facts.Outline, last); err != nil {
+		if d.Intent.Resnapshot, err = resolveResnapshots(d.Intent.Resnapshot, facts.Outline, last); err != nil {
 			return d, err
 		}
 	}
-	d.Flags.Resnapshot = sourcesOfTables(d.Flags.Resnapshot, last)
-	resumes := last != nil && !d.Flags.Fresh && !StartsOver(last)
+	resumes := last != nil && !d.Intent.StartOver && !IsEmptied(last)
 	if resumes && facts.Stored == nil {
 		return d, need{decodePlan{}}
 	}
+	if resumes {
+		d.Intent.Resnapshot = sourcesOfTables(d.Intent.Resnapshot, facts.Stored)
+	}
 	if facts.Deferred {
 		if facts.Resolved == nil {
-			return d, need{resolvePlan{d.Flags}}
+			return d, need{resolvePlan{d.Intent}}
 		}
 		d.Plan = facts.Resolved
 	}
-	if err := d.Flags.checkRebuild(d.Plan, last); err != nil {
+	if err := d.Intent.checkRebuild(d.Plan, last); err != nil {
 		return d, err
 	}
 	withStandIns := d.Plan
@@ -54,18 +57,18 @@ func decideFlags(facts *Facts, flags Flags) (d Decision, err error) {
 		d.standIns = edit.StandIns(facts.Stored, d.Plan)
 		withStandIns = &plan.Plan{Nodes: slices.Concat(d.Plan.Nodes, d.standIns)}
 	}
-	if d.Flags.Resnapshot, err = d.Flags.sourcesToResnapshot(withStandIns, last); err != nil {
+	if d.Intent.Resnapshot, err = d.Intent.sourcesToResnapshot(withStandIns, last); err != nil {
 		return d, err
 	}
-	if last == nil || d.Flags.Fresh {
+	if last == nil || d.Intent.StartOver {
 		return d, nil
 	}
 	hasEnded := last.FinishedUs != 0 || checkpoint.Closing(last)
-	if hasEnded && !d.Flags.Drain && facts.Replay == nil {
+	if hasEnded && !d.Intent.Drain && facts.Replay == nil {
 		return d, need{findReplay{}}
 	}
 	// A resnapshot would fail on damaged state. A recovery has just verified all of it.
-	if len(d.Flags.Resnapshot) > 0 && last.Recovery == nil {
+	if len(d.Intent.Resnapshot) > 0 && last.Recovery == nil {
 		if facts.Damage == nil {
 			return d, need{verifyState{}}
 		}
@@ -77,21 +80,21 @@ func decideFlags(facts *Facts, flags Flags) (d Decision, err error) {
 	return d, nil
 }
 
-func (a *attempt) build() error {
+func (a *analysis) build() error {
 	last := a.facts.Last.Manifest
-	a.run, a.replays = a.facts.NewRun, a.facts.Replay != nil && *a.facts.Replay && !a.flags.Cluster
-	if last != nil && !a.flags.Fresh {
+	a.run, a.replays = a.facts.NewRun, a.facts.Replay != nil && *a.facts.Replay && !a.intent.Cluster
+	if last != nil && !a.intent.StartOver {
 		a.run = last.Run
-		if !StartsOver(last) {
+		if !IsEmptied(last) {
 			a.resumed, a.stored = last, a.facts.Stored
 		}
 	}
-	if a.resumed == nil && a.flags.Drain {
+	if a.resumed == nil && a.intent.Drain {
 		return base.WithKind(base.Invalid, fmt.Errorf("job %q has no checkpoint in bucket %s, so there is nothing to drain",
 			a.Plan.Job, a.facts.Bucket))
 	}
 	if a.input == nil {
-		return need{a.describeRequest()}
+		return need{a.inputToDescribe()}
 	}
 	a.Plan = a.input.Plan
 	if err := a.findRejections(); err != nil {
@@ -101,8 +104,7 @@ func (a *attempt) build() error {
 		return err
 	}
 	if a.Mode == Finished {
-		a.keepScript()
-		return nil
+		return a.leaveFinished()
 	}
 	if err := a.recordResults(); err != nil {
 		return err
@@ -115,8 +117,8 @@ func (a *attempt) build() error {
 	return nil
 }
 
-func (a *attempt) describeRequest() describeInput {
-	r := describeInput{plan: a.Plan, flags: a.flags, run: a.run, replays: a.replays}
+func (a *analysis) inputToDescribe() describeInput {
+	r := describeInput{plan: a.Plan, intent: a.intent, run: a.run, replays: a.replays}
 	// Once a run has committed progress, its schemas and splits are fixed, so we pass them to the
 	// sources. Otherwise the sources infer them again.
 	if hasProgress(a.resumed) {
@@ -127,12 +129,14 @@ func (a *attempt) describeRequest() describeInput {
 }
 
 // chooseMode decides whether the start continues the last manifest, given the input as it is now.
-func (a *attempt) chooseMode() error {
+func (a *analysis) chooseMode() error {
 	old := a.resumed
 	finished := old.GetFinishedUs() != 0
 	switch {
 	case a.input.Err != nil && finished && !mustReconcile(a.Plan, old):
 		return a.finishedWithoutInput(old, a.input.Err)
+	case len(a.intent.Rejections) > 0 && a.input.Failed[a.intent.Rejections[0].Operator] != nil:
+		return explained{a.input.Err}
 	case a.input.Err != nil:
 		return a.input.Err
 	case old == nil:
@@ -148,7 +152,7 @@ func (a *attempt) chooseMode() error {
 	if err != nil {
 		return err
 	}
-	mayStartOver := !hasProgress(a.resumed) && !a.flags.wasStandby() && !a.flags.Drain
+	mayStartOver := !hasProgress(a.resumed) && !a.intent.wasStandby() && !a.intent.Drain
 	switch {
 	case mayStartOver && (len(columns) > 0 || a.splitsChanged(old)):
 		return a.newRun(a.facts.NewRun)
@@ -160,20 +164,20 @@ func (a *attempt) chooseMode() error {
 
 // followsClock reports whether a finished job must run again, because its results may have changed with the
 // time. A result that is published when the input ends is meant to stay, and a standby has just seen the end.
-func (a *attempt) followsClock() bool {
+func (a *analysis) followsClock() bool {
 	has := func(kind plan.NodeKind) bool {
 		return slices.ContainsFunc(a.Plan.Nodes, func(n *plan.Node) bool { return n.Kind == kind })
 	}
-	return has(plan.KindDuring) && !has(plan.KindFinal) && !a.flags.wasStandby() && !a.flags.Drain
+	return has(plan.KindDuring) && !has(plan.KindFinal) && !a.intent.wasStandby() && !a.intent.Drain
 }
 
 // complete adds the final actions of every mode except Finished.
-func (a *attempt) complete() {
+func (a *analysis) complete() {
 	last, manifest := a.facts.Last.Manifest, a.Manifest
 	manifest.Described = a.Graph.Described()
 	// Drop the sample rows of removed sinks.
 	manifest.Latest = slices.DeleteFunc(manifest.Latest, func(l *pb.LatestRows) bool { return a.Plan.Node(l.Sink) == nil })
-	if a.flags.AllowStateLoss && manifest.Build != nil {
+	if a.intent.AllowStateLoss && manifest.Build != nil {
 		manifest.Build.Whole = nil
 	}
 	// This start fulfills the request of a recovery, which the next start must not repeat.
@@ -193,10 +197,14 @@ func (a *attempt) complete() {
 	a.Decision.basis = a.basis
 }
 
-// keepScript stores the text of a finished job's SQL if it has changed. Such a run has no coordinator
-// that could commit it.
-func (a *attempt) keepScript() {
-	if !slices.Equal(a.stored.Script, a.Plan.Script) {
+// leaveFinished refuses to repair a finished job. Such a job has no coordinator, so the start
+// itself commits the refusals, and any change to the text of the script.
+func (a *analysis) leaveFinished() error {
+	if slices.ContainsFunc(a.intent.repairs.applied, request.Request.IsRepair) {
+		return base.WithKind(base.Invalid, errors.New("the job has finished, and there is no new input"))
+	}
+	if !slices.Equal(a.stored.Script, a.Plan.Script) || a.intent.repairs.refused != nil {
 		a.then(StoreScript)
 	}
+	return nil
 }

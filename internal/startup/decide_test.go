@@ -42,7 +42,7 @@ func TestDecide(t *testing.T) {
 			w := newWorld(t, d)
 			if d.Cmd == "remedy" {
 				decision, _ := w.decide(d.Input)
-				return remedy(decision.Refusal)
+				return lastLine(decision.Refusal)
 			}
 			if d.Cmd == "start" {
 				return details(w.decide(d.Input))
@@ -61,18 +61,18 @@ func TestDecide(t *testing.T) {
 var flagSets = []string{
 	"", "--fresh", "--drain", "--allow-state-loss", "--resnapshot", "standby",
 	"--fresh --resnapshot", "--drain --allow-state-loss", "--drain --resnapshot", "--allow-state-loss --resnapshot",
-	"standby --fresh", "standby --allow-state-loss", "standby --resnapshot",
+	"standby --allow-state-loss",
 }
 
-// remedy returns the last line of a refusal.
-func remedy(refusal error) string {
+// lastLine returns the last line of a refusal.
+func lastLine(refusal error) string {
 	text := refusal.Error()
 	return text[strings.LastIndex(text, "\n")+1:]
 }
 
 func summary(d Decision) string {
 	if _, ok := errors.AsType[*ResumeError](d.Refusal); ok {
-		beginning, _, _ := strings.Cut(remedy(d.Refusal), ":")
+		beginning, _, _ := strings.Cut(lastLine(d.Refusal), ":")
 		beginning, _, _ = strings.Cut(beginning, " (")
 		return "cannot resume: " + beginning
 	}
@@ -94,7 +94,7 @@ func summary(d Decision) string {
 	return text
 }
 
-func details(d Decision, requests []Request) string {
+func details(d Decision, requests []Need) string {
 	var out strings.Builder
 	for _, r := range requests {
 		fmt.Fprintln(&out, "gather:", r)
@@ -135,8 +135,8 @@ func (w *world) arg(name string) (value string) {
 	return value
 }
 
-// decide is Prepare without I/O. It fails the test if Decide modifies the last manifest.
-func (w *world) decide(flags string) (d Decision, requests []Request) {
+// decide is prepare without I/O. It fails the test if Decide modifies the last manifest.
+func (w *world) decide(flags string) (d Decision, requests []Need) {
 	facts := Facts{Outline: w.plan, Bucket: "b", Last: checkpoint.Head{Manifest: w.last}, NewRun: "second",
 		Now: time.Unix(1000, 0)}
 	if w.last == nil {
@@ -158,11 +158,11 @@ func (w *world) decide(flags string) (d Decision, requests []Request) {
 	return d, nil
 }
 
-func (w *world) parse(text string) (f Flags) {
+func (w *world) parse(text string) (f Intent) {
 	for word := range strings.FieldsSeq(text) {
 		switch word {
 		case "--fresh":
-			f.Fresh = true
+			f.StartOver = true
 		case "--drain":
 			f.Drain = true
 		case "--allow-state-loss":
@@ -186,7 +186,7 @@ func (w *world) parse(text string) (f Flags) {
 	return f
 }
 
-func (w *world) answer(request Request, facts *Facts) {
+func (w *world) answer(request Need, facts *Facts) {
 	switch r := request.(type) {
 	case findReplay:
 		facts.Replay = new(w.args.HasArg("replay"))

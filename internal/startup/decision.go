@@ -17,12 +17,12 @@ import (
 
 // Decision is the result of Decide. Unless it has Needs or a Refusal, it has a Mode.
 type Decision struct {
-	Needs   Request // the next fact to gather
+	Needs   Need // the next fact to gather
 	Refusal error
 	Mode    StartMode
 
 	// These are set in any case, as far as they are known.
-	Flags   Flags          // the user's flags, as they apply to this start
+	Intent  Intent         // with the sources of the tables to read again
 	Plan    *plan.Plan     // resolved and described; after an edit, merged with the stored plan
 	Change  *edit.Decision // nil unless the plan has changed
 	Notices []string       // to show at once, even before a refusal
@@ -44,11 +44,11 @@ type StartMode string
 
 // The modes of a start.
 const (
-	NewRun    StartMode = "new run"    // with empty state
-	StartOver StartMode = "start over" // the same run with empty state, after a recovery
-	Resume    StartMode = "resume"     // with the same graph
-	Edit      StartMode = "edit"       // with a changed graph
-	Finished  StartMode = "finished"   // there is nothing to do
+	NewRun   StartMode = "new run"  // with empty state
+	Refill   StartMode = "refill"   // the same run with empty state, after a recovery
+	Resume   StartMode = "resume"   // with the same graph
+	Edit     StartMode = "edit"     // with a changed graph
+	Finished StartMode = "finished" // there is nothing to do
 )
 
 // Action is a step that must precede the first commit.
@@ -90,24 +90,24 @@ func (d Decision) conclude(err error) Decision {
 	if err == nil {
 		return d
 	}
-	stopped := Decision{Flags: d.Flags, Plan: d.Plan, Change: d.Change, Notices: d.Notices}
+	stopped := Decision{Intent: d.Intent, Plan: d.Plan, Change: d.Change, Notices: d.Notices}
 	if n, ok := errors.AsType[need](err); ok {
-		stopped.Needs = n.Request
+		stopped.Needs = n.Need
 	} else {
 		stopped.Refusal = err
 	}
 	return stopped
 }
 
-// attempt builds a decision once the flags are known.
-type attempt struct {
+// analysis builds a decision once the intent is resolved.
+type analysis struct {
 	Decision
 	basis
 	facts *Facts
 }
 
 // bind binds the program's plan. It must not be called once the start has adopted a merged plan.
-func (a *attempt) bind(schemas map[string]*arrow.Schema) (*planner.Graph, error) {
+func (a *analysis) bind(schemas map[string]*arrow.Schema) (*planner.Graph, error) {
 	isSame := func(x, y *arrow.Schema) bool { return x == y || (x.Equal(y) && x.Metadata().Equal(y.Metadata())) }
 	for _, b := range a.input.bindings {
 		if maps.EqualFunc(b.schemas, schemas, isSame) {
@@ -115,12 +115,12 @@ func (a *attempt) bind(schemas map[string]*arrow.Schema) (*planner.Graph, error)
 		}
 	}
 	b := binding{schemas: maps.Clone(schemas)}
-	b.graph, b.err = planner.Bind(a.Plan, schemas, a.flags.DisableRules...)
+	b.graph, b.err = planner.Bind(a.Plan, schemas, a.intent.DisableRules...)
 	a.input.bindings = append(a.input.bindings, b)
 	return b.graph, b.err
 }
 
-func (a *attempt) isDamaged() bool { return a.facts.Damage != nil && len(a.facts.Damage.Objects) > 0 }
+func (a *analysis) isDamaged() bool { return a.facts.Damage != nil && len(a.facts.Damage.Objects) > 0 }
 
 // plural returns a number with its noun, as in "1 row" and "1,500 rows".
 func plural(n int64, noun string) string {

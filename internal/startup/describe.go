@@ -18,12 +18,12 @@ import (
 )
 
 // DescribeNew returns the input as a new run would see it. It needs no bucket.
-func DescribeNew(ctx context.Context, env *Env, flags Flags) (*Input, error) {
-	p, err := Resolve(ctx, env, flags, nil)
+func DescribeNew(ctx context.Context, env *Env, intent Intent) (*Input, error) {
+	p, err := Resolve(ctx, env, intent, nil)
 	if err != nil {
 		return nil, err
 	}
-	in := describe(ctx, env, describeInput{plan: p, flags: flags}, nil)
+	in := describe(ctx, env, describeInput{plan: p, intent: intent}, nil)
 	return in, in.Err
 }
 
@@ -98,7 +98,7 @@ func describe(ctx context.Context, env *Env, r describeInput, inferred func(stri
 }
 
 func describeError(n *plan.Node, err error) error {
-	return fmt.Errorf("source %q (%s): %w", n.TableName(), n.At, connectors.OfSource(n.Impl).Advise(err, n.Name))
+	return fmt.Errorf("source %q (%s): %w", n.TableName(), n.At, connectors.OfSource(n.Impl).Advise(err, n.TableName()))
 }
 
 // describe adds sources that an edit reads from the beginning to the input.
@@ -181,7 +181,7 @@ func (d *inputDescriber) committed(ctx context.Context, n *plan.Node) *connector
 	if s := checkpoint.SuspendedOf(from.GetSuspended(), n.Name, n.Source.Identity); w == nil && s.GetSource() != nil {
 		from, w = &pb.Manifest{Job: from.Job, Objects: from.Objects, Sources: []*pb.Source{s.Source}}, n
 	}
-	if d.flags.rereads(n) {
+	if d.intent.rereads(n) {
 		return nil
 	}
 	return knownWithArchive(ctx, d.env.Store, from, w, n)
@@ -189,9 +189,9 @@ func (d *inputDescriber) committed(ctx context.Context, n *plan.Node) *connector
 
 // KnownInput returns the committed description of a source of p, or nil if a start from last would read
 // it from its beginning. last may be nil.
-func KnownInput(ctx context.Context, env *Env, flags Flags, last *pb.Manifest, p *plan.Plan,
+func KnownInput(ctx context.Context, env *Env, intent Intent, last *pb.Manifest, p *plan.Plan,
 	source *plan.Node) *connectors.Known {
-	if last == nil || flags.Fresh || slices.Contains(resnapshotsOf(p, last, flags.Resnapshot), source.Name) {
+	if last == nil || intent.StartOver || slices.Contains(resnapshotsOf(p, last, intent.Resnapshot), source.Name) {
 		return nil
 	}
 	was, err := CommittedPlan(last)
@@ -217,7 +217,7 @@ func knownWithArchive(ctx context.Context, store *checkpoint.Store, manifest *pb
 
 // request returns the request that describes a source. known may be nil.
 func (d *inputDescriber) request(n *plan.Node, known *connectors.Known) connectors.DescribeRequest {
-	d.req.Starting, d.req.SkipLost, d.req.Warn = true, n.Source.SkipLost, d.env.warnOf(n.Name)
+	d.req.Starting, d.req.SkipLost, d.req.Warn = true, n.Source.SkipLost, d.env.warnOf(n.TableName())
 	d.req.Source = n.Name
 	req := d.req
 	req.Known = known
@@ -236,16 +236,16 @@ func (d *inputDescriber) source(ctx context.Context, n *plan.Node, req connector
 		case known == nil || known.Schema == nil:
 			return Source{}, err
 		case d.replays: // a replay does not need the input that the job has finished
-			d.env.Notice(fmt.Sprintf("Source %q keeps its committed columns: %v", n.Name, err))
+			d.env.Notice(fmt.Sprintf("Source %q keeps its committed columns: %v", n.TableName(), err))
 		case base.KindOf(err) == base.Retry: // a resumed run can start during a source outage
-			d.env.Notice(fmt.Sprintf("Source %q cannot be reached yet: %v", n.Name, err))
+			d.env.Notice(fmt.Sprintf("Source %q cannot be reached yet: %v", n.TableName(), err))
 		default:
 			return Source{}, err
 		}
 		schema, splits = known.Schema, known.Splits
 	}
 	source := Source{Schema: connectors.KeepAnnotations(batch.NormalizeSchema(schema), schema), Splits: splits}
-	if known != nil && !slices.Contains(d.flags.Resnapshot, n.Name) {
+	if known != nil && !slices.Contains(d.intent.Resnapshot, n.Name) {
 		source.follow(connectors.IdentityOf(known.Schema))
 	}
 	return source, nil
@@ -260,11 +260,11 @@ func (d *inputDescriber) tables(ctx context.Context, in *Input) (errs []error) {
 			continue
 		}
 		known := knownTable(d.was, n)
-		req.Warn = d.env.warnOf(n.Name)
+		req.Warn = d.env.warnOf(n.TableName())
 		d.req.Source = n.Name
 		columns, version, err := n.Impl.(connectors.Table).Describe(ctx, req)
 		if base.KindOf(err) == base.Retry && known != nil {
-			d.env.Notice(fmt.Sprintf("The table of %q cannot be reached yet: %v", n.Name, err))
+			d.env.Notice(fmt.Sprintf("The table of %q cannot be reached yet: %v", n.TableName(), err))
 			now.Nodes = append(now.Nodes, known)
 			continue
 		}
@@ -272,7 +272,7 @@ func (d *inputDescriber) tables(ctx context.Context, in *Input) (errs []error) {
 			errs = append(errs, fmt.Errorf("the table of %q (%s): %w", n.Name, n.At, err))
 			continue
 		}
-		if known != nil && version != known.Lookup.Version && d.flags.resnapshots(in.Plan, n) {
+		if known != nil && version != known.Lookup.Version && d.intent.resnapshots(in.Plan, n) {
 			in.NewLookup = true
 		} else if known != nil {
 			version = known.Lookup.Version

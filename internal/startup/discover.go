@@ -96,7 +96,8 @@ func (l Lister) list(ctx context.Context, manifest *pb.Manifest, source string, 
 		SharedClient: l.Env.clients.Of(source),
 		Twins:        twins,
 	}
-	req.Warn = l.Env.warnOf(source)
+	table := l.Plan.TableReadBy(source)
+	req.Warn = l.Env.warnOf(table)
 	listing := l.listingOf(manifest, src)
 	// A source with an archive reports only changes, because its finished splits leave the manifest.
 	listing.Archives = d.Capabilities().Archives
@@ -121,7 +122,7 @@ func (l Lister) list(ctx context.Context, manifest *pb.Manifest, source string, 
 	for _, id := range found.Gone {
 		listing.Gone = append(listing.Gone, string(id))
 	}
-	return listing, d.Capabilities().Advise(err, source)
+	return listing, d.Capabilities().Advise(err, table)
 }
 
 // notifications returns the input for a discovery with --relist, and otherwise nil.

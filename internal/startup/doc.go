@@ -2,17 +2,25 @@
 // a changed plan, or not at all. It returns the first manifest of the process, which the
 // coordinator commits.
 //
+// # Attempts
+//
+// [ReadStart] reads the manifest and the requests, and [Begin] is one loop over an [Attempt]. Each
+// attempt derives an [Intent] from the [Flags] of the process, decides and acts. If it fails,
+// [Attempt.After] refuses a request, undoes one or sets a result aside. So no request can keep the
+// job from running. The first manifest records the outcomes of the requests along with their
+// effect.
+//
 // # Deciding
 //
-// [Decide] is a pure function of [Facts] and [Flags]. Which facts it needs depends on its earlier
+// [Decide] is a pure function of [Facts] and [Intent]. Which facts it needs depends on its earlier
 // conclusions: SQL must be resolved before its sources are known, and only an edit shows which
-// input must still exist. If a fact is missing, Decide therefore returns a [Request], and [Gather]
-// adds the answer to the facts. [Prepare] is this loop:
+// input must still exist. If a fact is missing, Decide therefore returns a [Need], and [Gather]
+// adds the answer to the facts:
 //
-//	d := Decide(facts, flags)
+//	d := Decide(facts, intent)
 //	for d.Needs != nil {
 //		err := Gather(ctx, env, d.Needs, &facts)
-//		d = Decide(facts, flags)
+//		d = Decide(facts, intent)
 //	}
 //
 // Gather changes neither the job's state nor a destination, so a refusal of Decide leaves nothing

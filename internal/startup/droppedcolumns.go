@@ -17,11 +17,11 @@ import (
 // stores it. A running job only ends its term: the start finds out which columns are gone.
 
 // droppedColumns returns planner.Start.Dropped.
-func (f Flags) droppedColumns() map[string][]string {
+func (in Intent) droppedColumns(stored *plan.Plan) map[string][]string {
 	dropped := map[string][]string{}
-	for _, r := range f.Rejections {
+	for _, r := range in.Rejections {
 		if r.Column != "" {
-			table := plan.TableOfSource(r.Operator)
+			table := stored.TableReadBy(r.Operator)
 			dropped[table] = append(dropped[table], r.Column)
 		}
 	}
@@ -30,7 +30,7 @@ func (f Flags) droppedColumns() map[string][]string {
 
 // findDroppedColumns returns a rejection for each column that a table has lost, if the stored plan
 // reads any of these.
-func (a *attempt) findDroppedColumns() (all []*pb.Rejection) {
+func (a *analysis) findDroppedColumns() (all []*pb.Rejection) {
 	for _, source := range a.input.Sources {
 		was, known := a.continuedCapture(source)
 		if was == nil {
@@ -56,13 +56,13 @@ func (a *attempt) findDroppedColumns() (all []*pb.Rejection) {
 
 // continuedCapture returns the stored node and the committed columns of a captured table that SQL continues to read.
 // For any other source, it returns nil.
-func (a *attempt) continuedCapture(source Source) (*plan.Node, *arrow.Schema) {
+func (a *analysis) continuedCapture(source Source) (*plan.Node, *arrow.Schema) {
 	if !hasProgress(a.resumed) { // the statements have been bound to the current columns
 		return nil, nil
 	}
 	stored, name := a.facts.Stored, source.Node.Name
 	isCaptured := connectors.OfSource(source.Node.Impl).Capture != nil
-	if !isCaptured || stored.Inputs[name] == nil || slices.Contains(a.flags.Resnapshot, name) {
+	if !isCaptured || stored.Inputs[name] == nil || slices.Contains(a.intent.Resnapshot, name) {
 		return nil, nil
 	}
 	was, known := stored.Node(name), knownOf(a.resumed, name)

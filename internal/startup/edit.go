@@ -15,7 +15,7 @@ import (
 
 // edit continues old under a plan that differs from the stored one. If the edit is impossible, or drops state
 // without --allow-state-loss, it returns an Invalid error with all reasons.
-func (a *attempt) edit(old *pb.Manifest, isWrittenAsBefore bool) error {
+func (a *analysis) edit(old *pb.Manifest, isWrittenAsBefore bool) error {
 	d, err := a.decideEdit(old, isWrittenAsBefore)
 	if err != nil {
 		return err
@@ -39,14 +39,14 @@ func (a *attempt) edit(old *pb.Manifest, isWrittenAsBefore bool) error {
 	a.edited, a.Change = a.stored, &d
 	// A drain must finish the old graph's state. Reject it before checkEdit, whose advice may be
 	// to use --drain.
-	if a.flags.Drain {
+	if a.intent.Drain {
 		all := changes(d, edit.Refused, edit.Drain, edit.Dropped, edit.Changed, edit.New, edit.Removed)
 		if all == nil { // only operators differ
 			all = changes(edit.Decision{Items: d.Operators}, edit.Changed, edit.New, edit.Removed)
 		}
 		return a.facts.cannotResume(all, "Run the previous program with --drain: this program has a different graph")
 	}
-	if other := a.flags.partitionMismatch(old); len(other) > 0 {
+	if other := a.intent.partitionMismatch(old); len(other) > 0 {
 		return a.facts.cannotResume(other, "Omit --partitions: the job keeps its partition count")
 	}
 	if err := a.checkEdit(d); err != nil {
@@ -73,15 +73,15 @@ func (a *attempt) edit(old *pb.Manifest, isWrittenAsBefore bool) error {
 }
 
 // adopt makes the rest of the start work on a merged plan, and on the input of that plan.
-func (a *attempt) adopt(merged *plan.Plan) {
+func (a *analysis) adopt(merged *plan.Plan) {
 	a.Plan, a.input = merged, a.input.of(merged)
 	isGone := func(source string) bool { return merged.Node(source) == nil }
-	a.flags.Resnapshot = slices.DeleteFunc(slices.Clone(a.flags.Resnapshot), isGone)
+	a.intent.Resnapshot = slices.DeleteFunc(slices.Clone(a.intent.Resnapshot), isGone)
 }
 
 // decideEdit merges the stored plan with the program's. If the program is as it was at the last start, it keeps the
 // committed columns of its sources, like any job that resumes.
-func (a *attempt) decideEdit(old *pb.Manifest, isWrittenAsBefore bool) (d edit.Decision, err error) {
+func (a *analysis) decideEdit(old *pb.Manifest, isWrittenAsBefore bool) (d edit.Decision, err error) {
 	in := a.input
 	known, hasBegun := in.edits[old.FinishedUs != 0]
 	if hasBegun && !known.Needs.Any() {
@@ -103,20 +103,20 @@ func (a *attempt) decideEdit(old *pb.Manifest, isWrittenAsBefore bool) (d edit.D
 		Sources:        map[string]*pb.Source{},
 		Expired:        in.Expired,
 		Audits:         in.Audits,
-		Resnapshot:     a.flags.Resnapshot,
-		Rebuild:        a.flags.Rebuild,
+		Resnapshot:     a.intent.Resnapshot,
+		Rebuild:        a.intent.Rebuild,
 		Damaged:        a.isDamaged(),
-		ReplacesOutput: a.flags.Existing == ReplaceExisting,
+		ReplacesOutput: a.intent.Existing == ReplaceExisting,
 		Discovers:      func(source *plan.Node) bool { return DiscovererOf(source) != nil },
-		Partitions:     a.flags.partitions(),
-		DisabledRules:  a.flags.DisableRules,
+		Partitions:     a.intent.partitions(),
+		DisabledRules:  a.intent.DisableRules,
 	}
-	if facts.SetAside, err = setAside(a.facts.Outline, a.flags, old); err != nil {
+	if facts.SetAside, err = setAside(a.facts.Outline, a.intent, old); err != nil {
 		return d, err
 	}
 	facts.SetAside = append(facts.SetAside, a.dispensableViews()...)
 	for _, source := range slices.Concat(in.Sources, in.Added) {
-		facts.Sources[source.Node.Name] = source.entry(a.flags)
+		facts.Sources[source.Node.Name] = source.entry(a.intent)
 	}
 	for _, source := range in.Added {
 		facts.Schemas[source.Node.Name] = source.Schema
@@ -141,7 +141,7 @@ func (a *attempt) decideEdit(old *pb.Manifest, isWrittenAsBefore bool) (d edit.D
 	return d, nil
 }
 
-func (a *attempt) beginEdit(old *pb.Manifest, next *planner.Graph, facts edit.Facts) (_ edit.Decision, err error) {
+func (a *analysis) beginEdit(old *pb.Manifest, next *planner.Graph, facts edit.Facts) (_ edit.Decision, err error) {
 	stored := a.stored
 	if !bytes.Equal(old.Plan, a.resumed.Plan) { // relocateSinks has replaced it
 		if stored, err = CommittedPlan(old); err != nil {
@@ -153,7 +153,7 @@ func (a *attempt) beginEdit(old *pb.Manifest, next *planner.Graph, facts edit.Fa
 
 // checkSinkTrial fails if a sink would reject its rows. The real check may create or alter a
 // destination, so a dry run of all sinks precedes it.
-func (a *attempt) checkSinkTrial(changed map[string]bool) error {
+func (a *analysis) checkSinkTrial(changed map[string]bool) error {
 	switch trial := a.facts.Input.Sinks; {
 	case trial == nil:
 		return need{trySinks{a.basis, a.facts.Input, a.Graph, a.Manifest, changed}}
@@ -168,8 +168,8 @@ func (a *attempt) checkSinkTrial(changed map[string]bool) error {
 
 // checkStaleStandby fails if the job was edited while this process was a standby, because its
 // takeover would revert the edit.
-func (a *attempt) checkStaleStandby(old *pb.Manifest) error {
-	if !a.flags.wasStandby() || a.flags.StandbyOf == old.Fingerprint {
+func (a *analysis) checkStaleStandby(old *pb.Manifest) error {
+	if a.intent.StandbyOf == "" || a.intent.StandbyOf == old.Fingerprint {
 		return nil
 	}
 	was := a.stored
@@ -186,14 +186,14 @@ func (a *attempt) checkStaleStandby(old *pb.Manifest) error {
 
 // checkEdit fails if a change is incompatible, needs a drain first, or drops state without
 // --allow-state-loss.
-func (a *attempt) checkEdit(d edit.Decision) error {
+func (a *analysis) checkEdit(d edit.Decision) error {
 	switch d.Verdict() {
 	case edit.Refused:
 		return a.facts.cannotResume(changes(d, edit.Refused, edit.Drain, edit.Dropped), UndoHelp)
 	case edit.Drain:
 		return a.facts.cannotResume(changes(d, edit.Drain, edit.Dropped), DrainHelp)
 	case edit.Dropped:
-		if !a.flags.AllowStateLoss {
+		if !a.intent.AllowStateLoss {
 			return a.facts.cannotResume(changes(d, edit.Dropped), LossHelp)
 		}
 	}

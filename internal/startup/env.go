@@ -35,7 +35,8 @@ type Env struct {
 	Clock  clock.Clock
 	Log    *slog.Logger
 	Notice func(text string)
-	// Confirm must agree before published output is deleted. If it is nil, a notice lists the output.
+	// Confirm must agree before published output or irreplaceable state is deleted. If it is nil, a
+	// notice lists them.
 	Confirm func(ctx context.Context, list string) error
 	// DryRun is set by the check command, which writes nothing, and tests each sink on its own.
 	DryRun bool

@@ -9,7 +9,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/plan"
 )
 
-// Remedies for error messages. If a remedy ends with --fresh, ExplainFresh may append to it.
+// Remedies for error messages. If a remedy ends with --fresh, ExplainStartOver may append to it.
 const (
 	UndoHelp  = "Undo the change to resume, use another --bucket and output folder, or start over with --fresh"
 	inputHelp = "A job can only resume with its original input: restore the old files, continue without them by " +
@@ -25,9 +25,9 @@ const (
 type ResumeError struct {
 	Reasons []string
 
-	err           error
-	isLoss        bool // --allow-state-loss permits the change
-	suggestsFresh bool // the message ends with --fresh
+	err               error
+	isLoss            bool // --allow-state-loss permits the change
+	suggestsStartOver bool // the message ends with --fresh
 }
 
 func (e *ResumeError) Error() string { return e.err.Error() }
@@ -37,8 +37,8 @@ func (e *ResumeError) Unwrap() error { return e.err }
 func (f *Facts) cannotResume(why []string, help string) error {
 	err := fmt.Errorf("job %q cannot resume from its last checkpoint in bucket %s:\n  %s\n%s", f.Outline.Job, f.Bucket,
 		strings.Join(why, "\n  "), help)
-	suggestsFresh := help == UndoHelp || help == inputHelp || help == LossHelp
-	refusal := &ResumeError{Reasons: why, err: err, isLoss: help == LossHelp, suggestsFresh: suggestsFresh}
+	suggestsStartOver := help == UndoHelp || help == inputHelp || help == LossHelp
+	refusal := &ResumeError{Reasons: why, err: err, isLoss: help == LossHelp, suggestsStartOver: suggestsStartOver}
 	return base.WithKind(base.Invalid, refusal)
 }
 
@@ -64,3 +64,14 @@ func (e *NoInputError) Error() string { return e.err.Error() }
 
 // Unwrap returns the errors of the sources.
 func (e *NoInputError) Unwrap() error { return e.err }
+
+// explained marks an error that already states why some results have failed.
+type explained struct{ error }
+
+func (e explained) Unwrap() error { return e.error }
+
+// interrupted marks an outage during a start that may already have deleted output. That start must
+// be repeated, because the job can no longer continue as if nothing had been requested.
+type interrupted struct{ error }
+
+func (e interrupted) Unwrap() error { return e.error }

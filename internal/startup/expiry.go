@@ -2,6 +2,7 @@ package startup
 
 import (
 	"context"
+	"fmt"
 	"slices"
 
 	"github.com/sabot-stream/sabot/checkpoint"
@@ -66,4 +67,58 @@ func listAll(ctx context.Context, env *Env, p *plan.Plan, source connectors.Sour
 		return nil // as when no file is left
 	}
 	return &edit.Listing{Splits: storedSplits(splits), Extends: source.Capabilities().Extends}
+}
+
+// lostByStartingOver describes the results of old whose state stems from input that may have
+// expired. p is the plan of the new run. It returns nil unless the start replaces the run of old.
+func lostByStartingOver(ctx context.Context, env *Env, intent Intent, p *plan.Plan, old *pb.Manifest) (lost []string) {
+	if !intent.StartOver || !hasProgress(old) {
+		return nil
+	}
+	stored, err := CommittedPlan(old)
+	if err != nil {
+		return nil // Without its plan, the state is lost already.
+	}
+	finder := findExpired{input: newInput(p), outline: env.Job.Outline, old: old, stored: stored}
+	whyExpired := func(source *plan.Node) string {
+		if _, isKnown := finder.input.Expired[source.Name]; !isKnown && checkpoint.SourceOf(old, source.Name) != nil {
+			finder.sources = []*plan.Node{source}
+			if err := finder.find(ctx, env); err != nil { // Damage must not prevent its own remedy.
+				finder.input.Expired[source.Name] = err.Error()
+			}
+		}
+		return finder.input.Expired[source.Name]
+	}
+	for _, r := range old.Results {
+		subject := fmt.Sprintf("the %s %q", checkpoint.KindOfResult(r), r.Name)
+		if r.Failure.GetLosesInput() {
+			lost = append(lost, subject+" has failed, and input of its earlier rows may have expired")
+		}
+		if r.Failure != nil || r.Mirror != "" {
+			continue
+		}
+		for _, source := range sourcesOfState(stored, r.Operator) {
+			if why := whyExpired(source); why != "" {
+				lost = append(lost, fmt.Sprintf("%s depends on rows of source %q: %s", subject, source.TableName(), why))
+				break
+			}
+		}
+	}
+	return lost
+}
+
+// sourcesOfState returns the sources whose rows the job stores or aggregates for a result.
+func sourcesOfState(p *plan.Plan, result string) (sources []*plan.Node) {
+	n := p.Node(result)
+	if n == nil {
+		return nil
+	}
+	p.WalkUpstream(n, func(x *plan.Node) bool {
+		hasState := x.View != nil || x.GroupsByKey()
+		if hasState {
+			sources = append(sources, p.SourcesOf(x)...)
+		}
+		return !hasState
+	})
+	return sources
 }

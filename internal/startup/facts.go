@@ -164,19 +164,19 @@ func (in *Input) of(merged *plan.Plan) *Input {
 }
 
 // entries returns manifest entries for the sources, at their start positions.
-func (in *Input) entries(flags Flags) (out []*pb.Source) {
+func (in *Input) entries(intent Intent) (out []*pb.Source) {
 	for _, s := range in.Sources {
-		out = append(out, s.entry(flags))
+		out = append(out, s.entry(intent))
 	}
 	return out
 }
 
-func (s Source) entry(flags Flags) *pb.Source {
+func (s Source) entry(intent Intent) *pb.Source {
 	source := &pb.Source{
 		Name:   s.Node.Name,
 		Schema: schemacodec.Encode(s.Schema),
 		Splits: storedSplits(s.Splits),
-		Live:   flags.live(s.Node),
+		Live:   intent.live(s.Node),
 	}
 	if s.Node.IsMirrored() {
 		source.Splits[0].Copy = firstCopyOf(s.Node)

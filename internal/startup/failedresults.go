@@ -18,22 +18,22 @@ import (
 // compiles the job without it, which is an ordinary edit. Later starts leave it out too, until one
 // has a reason to build it again.
 
-// DueForRetry returns Flags.Retry for the first start of a process. The job cannot tell whether a
+// dueForRetry returns Intent.Retry for the first start of a process. The job cannot tell whether a
 // cause such as bad input is gone, but a user who restarts it has probably dealt with that. last
 // may be nil.
-func DueForRetry(flags Flags, last *pb.Manifest, now time.Time) (names []string) {
-	if flags.Drain || flags.wasStandby() {
+func dueForRetry(intent Intent, last *pb.Manifest, now time.Time) (names []string) {
+	if intent.Drain || intent.wasStandby() {
 		return nil
 	}
 	for _, r := range checkpoint.FailedResults(last) {
-		mustWait := flags.UntilIdle && r.Failures > 1 // a short run may be one of thousands a day
+		mustWait := intent.UntilIdle && r.Failures > 1 // a short run may be one of thousands a day
 		if checkpoint.IsDeclined(r) {
 			continue // each listing of its mirror decides that
 		}
 		if r.Failure.LosesInput || r.Failure.Cause == pb.Rejection_UNBOUND {
 			continue // see LeftOut
 		}
-		if !mustWait || hasWaited(r, now) || flags.MaxBad > r.Failure.MaxBad {
+		if !mustWait || hasWaited(r, now) || intent.MaxBad > r.Failure.MaxBad {
 			names = append(names, r.Name)
 		}
 	}
@@ -69,23 +69,23 @@ func hasWaited(r *pb.Result, now time.Time) bool {
 
 // continuesFailures reports whether a start from last, which may be nil, has failed results to deal
 // with.
-func (f Flags) continuesFailures(last *pb.Manifest) bool {
-	return last != nil && !f.Fresh && (checkpoint.HasFailedResults(last) || f.Rejections != nil)
+func (in Intent) continuesFailures(last *pb.Manifest) bool {
+	return last != nil && !in.StartOver && (checkpoint.HasFailedResults(last) || in.Rejections != nil)
 }
 
-// rejected is the refusal of a start that has found errors of some results. Prepare begins again
-// with these rejections.
+// rejected is the refusal of a start that has found errors of some results. The next attempt
+// sets these results aside.
 type rejected []*pb.Rejection
 
 func (r rejected) Error() string { return r[0].Error }
 
 // findRejections returns rejected if the start must set further results aside.
-func (a *attempt) findRejections() error {
-	if a.facts.Stored == nil || a.resumed == nil || a.resumed.Ended || a.flags.Drain {
+func (a *analysis) findRejections() error {
+	if a.facts.Stored == nil || a.resumed == nil || a.resumed.Ended || a.intent.Drain {
 		return nil
 	}
 	var known, vague []*pb.Rejection
-	for _, r := range a.flags.Rejections {
+	for _, r := range a.intent.Rejections {
 		if r.Cause == pb.Rejection_DROPPED_COLUMN && r.Column == "" {
 			vague = append(vague, r)
 		} else {
@@ -102,18 +102,18 @@ func (a *attempt) findRejections() error {
 		return rejected(all)
 	}
 	if vague != nil && hasProgress(a.resumed) && a.input.Err == nil { // the next term would end with the same error
-		return base.WithKind(base.Invalid, errors.New(vague[0].Error))
+		return explained{base.WithKind(base.Invalid, errors.New(vague[0].Error))}
 	}
 	return nil
 }
 
 // rejectionsInFacts returns the errors of results that the description of the input and the manifest show.
-func (a *attempt) rejectionsInFacts() []*pb.Rejection {
+func (a *analysis) rejectionsInFacts() []*pb.Rejection {
 	if a.input.Err != nil {
 		return a.clientSourceRejections()
 	}
 	found := append(a.findDroppedColumns(), a.findChangedColumns()...)
-	if a.resumed.Build.GetStarts() >= checkpoint.MaxCrashes && a.flags.Rebuild == nil {
+	if a.resumed.Build.GetStarts() >= checkpoint.MaxCrashes && a.intent.Rebuild == nil {
 		found = append(found, checkpoint.CrashLoop())
 	}
 	return found
@@ -127,15 +127,15 @@ func isSameRejection(a, b *pb.Rejection) bool {
 // countStart notes in the first manifest of a process that it works on a build. A process that is
 // killed cannot record that, so a crash loop shows only in this count. The coordinator of a cluster
 // runs no operators, and counts the workers that it loses instead.
-func (a *attempt) countStart() {
-	if build := a.Manifest.Build; build != nil && !a.flags.isLaterTerm && !a.flags.Cluster {
+func (a *analysis) countStart() {
+	if build := a.Manifest.Build; build != nil && !a.intent.isLaterTerm && !a.intent.Cluster {
 		build.Starts++
 		a.MustCommit = true
 	}
 }
 
 // storedContainment returns the Containment of the stored plan, with the connectors of the program.
-func (a *attempt) storedContainment() Containment {
+func (a *analysis) storedContainment() Containment {
 	connectors := map[string]any{}
 	for _, n := range a.Plan.Nodes {
 		connectors[n.Name] = n.Impl
@@ -151,8 +151,8 @@ func (a *attempt) storedContainment() Containment {
 
 // newFailures returns the records of the results that the rejections fail. It omits those that the
 // outline has changed, perhaps to remedy the error.
-func newFailures(outline *plan.Plan, flags Flags, last *pb.Manifest) (failed []*pb.Result, _ error) {
-	if flags.Rejections == nil {
+func newFailures(outline *plan.Plan, intent Intent, last *pb.Manifest) (failed []*pb.Result, _ error) {
+	if intent.Rejections == nil {
 		return nil, nil
 	}
 	was, err := CommittedPlan(last)
@@ -160,7 +160,7 @@ func newFailures(outline *plan.Plan, flags Flags, last *pb.Manifest) (failed []*
 		return nil, err
 	}
 	seen, isFromClient := map[*plan.Node]bool{}, was.Script.ClientViews()
-	for _, rejection := range flags.Rejections {
+	for _, rejection := range intent.Rejections {
 		if rejection.Cause == pb.Rejection_CHANGED_DESTINATION { // the table is copied again at once
 			continue
 		}
@@ -170,11 +170,11 @@ func newFailures(outline *plan.Plan, flags Flags, last *pb.Manifest) (failed []*
 				continue
 			}
 			seen[n] = true
-			failure := &pb.ResultFailure{Error: rejection.Error, Cause: rejection.Cause, MaxBad: flags.MaxBad}
+			failure := &pb.ResultFailure{Error: rejection.Error, Cause: rejection.Cause, MaxBad: intent.MaxBad}
 			failure.Views = was.ViewsReadBy(n.Name)
 			failure.Definition = definitionOf(was, failure.Views)
 			failure.Inputs, _ = requiredInputs(last, was, n, exceedsDepth(was, rejection)) // see CanSetAside
-			r := checkpoint.Failed(last, was, n, failure, flags.rejectedAt)
+			r := checkpoint.Failed(last, was, n, failure, intent.rejectedAt)
 			if rejection.Cause == pb.Rejection_CRASHES { // each attempt stalls the other results, so waits are longer
 				r.Failures += checkpoint.MaxCrashes - 1
 			}
@@ -232,27 +232,27 @@ func isRedefined(r *pb.Result, outline *plan.Plan) bool {
 
 // LeftOut returns the records of the results that a start of an outline from last does not build,
 // because they have failed. It omits the tables that mirrors decline. last may be nil.
-func LeftOut(outline *plan.Plan, flags Flags, last *pb.Manifest, now time.Time) ([]*pb.Result, error) {
-	if !flags.continuesFailures(last) {
+func LeftOut(outline *plan.Plan, intent Intent, last *pb.Manifest, now time.Time) ([]*pb.Result, error) {
+	if !intent.continuesFailures(last) {
 		return nil, nil
 	}
 	isRetried := map[string]bool{} // by error, which a result shares with its readers
 	for _, r := range checkpoint.FailedResults(last) {
-		isDue := len(flags.Resnapshot) > 0 // it changes the input
+		isDue := len(intent.Resnapshot) > 0 // it changes the input
 		if r.Mirror != "" {
 			// A running job tries it again too, since it lists the tables anyway. A short run does so only at its
 			// first start, or it might never end.
-			isDue = checkpoint.IsDeclined(r) || (hasWaited(r, now) && !flags.UntilIdle)
+			isDue = checkpoint.IsDeclined(r) || (hasWaited(r, now) && !intent.UntilIdle)
 		}
-		if isDue || slices.Contains(flags.Rebuild, r.Name) || slices.Contains(flags.Retry, r.Name) {
+		if isDue || slices.Contains(intent.Rebuild, r.Name) || slices.Contains(intent.Retry, r.Name) {
 			isRetried[r.Failure.Error] = true
 		}
 	}
-	failed, err := newFailures(outline, flags, last)
+	failed, err := newFailures(outline, intent, last)
 	for _, r := range checkpoint.FailedResults(last) {
 		isDue := isRetried[r.Failure.Error] || r.Failure.Cause == pb.Rejection_UNBOUND
 		if r.Failure.LosesInput { // someone must accept that
-			isDue = slices.Contains(flags.Rebuild, r.Name)
+			isDue = slices.Contains(intent.Rebuild, r.Name)
 		}
 		if !isDue && !isRedefined(r, outline) {
 			failed = append(failed, r)
@@ -280,8 +280,8 @@ func withoutResults(outline *plan.Plan, failed []*pb.Result) *plan.Plan {
 
 // setAside returns the operators of the results in the plan of old that have just failed. Either
 // they can be built again, or protectState guards their state.
-func setAside(outline *plan.Plan, flags Flags, old *pb.Manifest) (operators []string, _ error) {
-	failed, err := newFailures(outline, flags, old)
+func setAside(outline *plan.Plan, intent Intent, old *pb.Manifest) (operators []string, _ error) {
+	failed, err := newFailures(outline, intent, old)
 	for _, r := range failed {
 		operators = append(operators, r.Operator)
 	}

@@ -5,17 +5,20 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/control/request"
 	"github.com/sabot-stream/sabot/internal/plan"
 )
 
 func TestFailedResultsAreTriedAgain(t *testing.T) {
 	failedAt := time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC)
-	shortRun := Flags{UntilIdle: true}
+	shortRun := Intent{Flags: Flags{UntilIdle: true}}
+	resnapshot := Intent{Action: request.Action{Resnapshot: []string{"m"}}}
+	rebuild := Intent{Action: request.Action{Rebuild: []string{"r"}}}
 	for name, c := range map[string]struct {
 		mirror     string
 		failures   uint32
 		after      time.Duration
-		flags      Flags
+		intent     Intent
 		newProcess bool
 		edited     bool
 		isRetried  bool
@@ -25,14 +28,14 @@ func TestFailedResultsAreTriedAgain(t *testing.T) {
 		"the wait doubles":            {mirror: "m", failures: 2, after: 119 * time.Second},
 		"the wait has a limit":        {mirror: "m", failures: 99, after: 6 * time.Hour, isRetried: true},
 		"an edit":                     {mirror: "m", failures: 9, edited: true, isRetried: true},
-		"a copy of the other tables":  {mirror: "m", failures: 1, flags: Flags{Resnapshot: []string{"m"}}},
-		"a request":                   {mirror: "m", failures: 9, flags: Flags{Rebuild: []string{"r"}}, isRetried: true},
+		"a copy of the other tables":  {mirror: "m", failures: 1, intent: resnapshot},
+		"a request":                   {mirror: "m", failures: 9, intent: rebuild, isRetried: true},
 		"a sink in a running job":     {failures: 1, after: time.Hour},
 		"a restart":                   {failures: 9, newProcess: true, isRetried: true},
-		"the next short run":          {failures: 1, flags: shortRun, newProcess: true, isRetried: true},
-		"within a short run":          {mirror: "m", failures: 1, after: time.Hour, flags: shortRun},
-		"a short run waits":           {failures: 2, after: time.Minute, flags: shortRun, newProcess: true},
-		"a short run that has waited": {failures: 2, after: time.Hour, flags: shortRun, newProcess: true, isRetried: true},
+		"the next short run":          {failures: 1, intent: shortRun, newProcess: true, isRetried: true},
+		"within a short run":          {mirror: "m", failures: 1, after: time.Hour, intent: shortRun},
+		"a short run waits":           {failures: 2, after: time.Minute, intent: shortRun, newProcess: true},
+		"a short run that has waited": {failures: 2, after: time.Hour, intent: shortRun, newProcess: true, isRetried: true},
 	} {
 		record := &pb.Result{Name: "r", Sink: true, Mirror: c.mirror, Failures: c.failures, FailedUs: failedAt.UnixMicro()}
 		record.Failure = &pb.ResultFailure{Error: "no", Definition: "first"}
@@ -42,9 +45,9 @@ func TestFailedResultsAreTriedAgain(t *testing.T) {
 			outline.Program = "second"
 		}
 		if c.newProcess {
-			c.flags.Retry = DueForRetry(c.flags, last, now)
+			c.intent.Retry = dueForRetry(c.intent, last, now)
 		}
-		if left, err := LeftOut(outline, c.flags, last, now); err != nil || (left == nil) != c.isRetried {
+		if left, err := LeftOut(outline, c.intent, last, now); err != nil || (left == nil) != c.isRetried {
 			t.Errorf("%s: the start leaves out %v, with the error %v", name, left, err)
 		}
 	}

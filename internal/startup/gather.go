@@ -2,9 +2,7 @@ package startup
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"strings"
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
@@ -13,42 +11,23 @@ import (
 	"github.com/sabot-stream/sabot/internal/storage/deadletter"
 )
 
-// Prepare alternates between Decide and Gather until the start from last is decided, and shows the
+// prepare alternates between Decide and Gather until the start from last is decided, and shows the
 // notices of the decision. It returns the decision as far as it has come, even with an error. That is
 // the refusal, or the failure to gather a fact.
-func Prepare(ctx context.Context, env *Env, flags Flags, last checkpoint.Head) (Decision, error) {
-	env.Identify(last.Manifest)
-	flags.rejectedAt = env.Clock.Now()
-	for {
-		d, err := prepareWithClients(ctx, env, flags, last)
-		if found, ok := errors.AsType[rejected](err); ok {
-			flags.Rejections = found
-			continue
-		}
-		causes := flags.Rejections
-		if causes != nil && base.KindOf(err) == base.Invalid && !strings.Contains(err.Error(), causes[0].Error) {
-			err = fmt.Errorf("%s\nThe job cannot continue without the results that this concerns: %w",
-				causes[0].Error, err)
-		}
-		return d, err
-	}
-}
-
-func prepare(ctx context.Context, env *Env, flags Flags, last checkpoint.Head, clients clientEdit) (Decision, error) {
-	outline, flags := clients.extend(env.Job.Outline, flags)
+func prepare(ctx context.Context, env *Env, intent Intent, last checkpoint.Head) (Decision, error) {
 	facts := Facts{
-		Outline:  outline,
-		Deferred: planner.IsDeferred(env.Job.Outline) || flags.continuesFailures(last.Manifest),
+		Outline:  intent.clients.extend(env.Job.Outline),
+		Deferred: planner.IsDeferred(env.Job.Outline) || intent.continuesFailures(last.Manifest),
 		Bucket:   env.Bucket,
 		Last:     last,
 		NewRun:   env.Clock.Random(4),
 	}
-	if !flags.Fresh && !StartsOver(last.Manifest) {
-		facts.Stored = clients.stored
+	if !intent.StartOver && !IsEmptied(last.Manifest) {
+		facts.Stored = intent.clients.stored
 	}
 	for {
 		facts.Now = env.Clock.Now()
-		d := Decide(facts, flags)
+		d := Decide(facts, intent)
 		for _, text := range d.Notices {
 			env.noticeOnce(text)
 		}
@@ -61,13 +40,13 @@ func prepare(ctx context.Context, env *Env, flags Flags, last checkpoint.Head, c
 	}
 }
 
-// Gather adds the answer to a request of Decide to the facts. After an error, the facts must not be
+// Gather adds the answer to a need of Decide to the facts. After an error, the facts must not be
 // used again.
-func Gather(ctx context.Context, env *Env, request Request, facts *Facts) (err error) {
+func Gather(ctx context.Context, env *Env, needed Need, facts *Facts) (err error) {
 	last := facts.Last.Manifest
-	switch r := request.(type) {
+	switch r := needed.(type) {
 	case resolvePlan:
-		err = resolve(ctx, env, r.flags, facts)
+		err = resolve(ctx, env, r.intent, facts)
 	case decodePlan:
 		facts.Stored, err = CommittedPlan(last)
 	case findReplay:
@@ -88,14 +67,14 @@ func Gather(ctx context.Context, env *Env, request Request, facts *Facts) (err e
 	case trySinks:
 		r.into.Sinks, err = newSinkChecker(env, r.basis, r.graph, r.manifest).try(ctx, r.changed)
 	default:
-		err = fmt.Errorf("unknown request to %s", request)
+		err = fmt.Errorf("unknown need to %s", needed)
 	}
 	return err
 }
 
 func hasReplay(ctx context.Context, store *checkpoint.Store, last *pb.Manifest) (*bool, error) {
-	request, err := deadletter.Store{Bucket: store.Bucket, Manifest: last}.Request(ctx, last.Replay.GetRequest())
-	return new(request != nil), err
+	replay, err := deadletter.Store{Bucket: store.Bucket, Manifest: last}.Request(ctx, last.Replay.GetRequest())
+	return new(replay != nil), err
 }
 
 // findDamage reads all state, as a resnapshot itself does for its tables.

@@ -19,7 +19,7 @@ import (
 // counts as the copy from then on.
 func (a *applier) handOver(ctx context.Context) {
 	was := a.d.last.Manifest.GetInstance()
-	if !a.d.Flags.Claim || !ownership.IsElsewhere(was, a.env.Home) {
+	if !a.d.Intent.Claim || !ownership.IsElsewhere(was, a.env.Home) {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, releaseTimeout)

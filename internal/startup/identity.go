@@ -26,8 +26,8 @@ func (s *Source) follow(recorded connectors.Identity) {
 
 // compareSources fails if a source has changed in a way that the job cannot follow. Otherwise it updates
 // the records in the manifest.
-func (a *attempt) compareSources() error {
-	if a.flags.Drain || a.Manifest.Ended { // no more input is read
+func (a *analysis) compareSources() error {
+	if a.intent.Drain || a.Manifest.Ended { // no more input is read
 		return nil
 	}
 	var errs []error
@@ -36,19 +36,20 @@ func (a *attempt) compareSources() error {
 			continue
 		}
 		name, caps := n.Spec.Name, connectors.OfSource(n.Spec.Impl)
+		table := n.Spec.TableName()
 		info := a.input.source(name)
 		next := connectors.IdentityOf(info.Schema)
 		err := info.recorded.Compare(info.found, n.Out.Columns)
 		// A changelog cannot skip, because its stored rows would stay.
 		if isReplaced(err) && n.Spec.Source.SkipLost && !caps.IsChangelog() {
-			a.thenNotice("Source %q: %v. The job reads on from what is there now.", name, err)
+			a.thenNotice("Source %q: %v. The job reads on from what is there now.", table, err)
 			next, err = info.found, nil
 		}
 		if err == nil {
 			err = a.recordSource(checkpoint.SourceOf(a.Manifest, name), next, connectors.TypeModifiers(info.Schema))
 		}
 		if err != nil {
-			errs = append(errs, fmt.Errorf("source %q (%s): %w", n.Spec.TableName(), n.Spec.At, caps.Advise(err, name)))
+			errs = append(errs, fmt.Errorf("source %q (%s): %w", table, n.Spec.At, caps.Advise(err, table)))
 		}
 	}
 	return errors.Join(errs...)
@@ -60,7 +61,7 @@ func isReplaced(err error) bool {
 }
 
 // recordSource updates the parts of a committed schema that may change within a run.
-func (a *attempt) recordSource(source *pb.Source, identity connectors.Identity, modifiers map[string]int32) error {
+func (a *analysis) recordSource(source *pb.Source, identity connectors.Identity, modifiers map[string]int32) error {
 	recorded, err := schemacodec.Decode(source.Schema)
 	if err != nil {
 		return err

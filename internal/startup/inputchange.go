@@ -50,7 +50,7 @@ func readsEvents(stored *plan.Plan, source string) bool {
 
 // noticeKeptTypes shows the changed column types of sources that do not declare their columns. A
 // declared type takes effect as soon as the job uses its column.
-func (a *attempt) noticeKeptTypes(manifest *pb.Manifest) {
+func (a *analysis) noticeKeptTypes(manifest *pb.Manifest) {
 	inferred := a.input.described()
 	maps.DeleteFunc(inferred, func(source string, _ *arrow.Schema) bool {
 		return connectors.OfSource(a.input.source(source).Node.Impl).Columns == connectors.DeclaredColumns
@@ -63,7 +63,7 @@ func (a *attempt) noticeKeptTypes(manifest *pb.Manifest) {
 
 // noticeAddedColumns shows the source columns that a new run would read but the committed schema
 // lacks. A CDC source gets a notice of its own, because the remedy differs.
-func (a *attempt) noticeAddedColumns(manifest *pb.Manifest) {
+func (a *analysis) noticeAddedColumns(manifest *pb.Manifest) {
 	if !slices.ContainsFunc(a.Plan.Nodes, func(n *plan.Node) bool { return n.Source != nil && n.Mirror == nil }) {
 		return // a mirror follows its columns, and binding all of its tables again would be slow
 	}
@@ -89,9 +89,9 @@ func (a *attempt) noticeAddedColumns(manifest *pb.Manifest) {
 			case was[n.Spec.Name].HasField(f.Name), !now[n.Spec.Name].HasField(f.Name): // the planner adds some
 			case n.Spec.Source.Capture != nil:
 				a.notice("The table of source %q has a new column %q. To read it, "+
-					"start the job with --resnapshot %[1]s.", n.Spec.Name, f.Name)
+					"start the job with --resnapshot %[1]s.", n.Spec.TableName(), f.Name)
 			default:
-				added = append(added, fmt.Sprintf("%q of source %q", f.Name, n.Spec.Name))
+				added = append(added, fmt.Sprintf("%q of source %q", f.Name, n.Spec.TableName()))
 			}
 		}
 	}
@@ -103,7 +103,7 @@ func (a *attempt) noticeAddedColumns(manifest *pb.Manifest) {
 }
 
 // recordOmittedColumns shows and records the new columns of the captured tables that SQL selects with *.
-func (a *attempt) recordOmittedColumns() {
+func (a *analysis) recordOmittedColumns() {
 	for _, src := range a.Manifest.Sources {
 		src.OmittedColumns = nil
 		now := a.input.source(src.Name).Schema
@@ -125,8 +125,8 @@ func (a *attempt) recordOmittedColumns() {
 }
 
 // splitsChanged reports whether a source with fixed splits differs from the manifest.
-func (a *attempt) splitsChanged(manifest *pb.Manifest) bool {
-	for _, src := range a.input.entries(a.flags) {
+func (a *analysis) splitsChanged(manifest *pb.Manifest) bool {
+	for _, src := range a.input.entries(a.intent) {
 		was := checkpoint.SourceOf(manifest, src.Name)
 		if was != nil && !a.input.discovers(src.Name) { // a start position is chosen only once
 			if differs, more := edit.Splits(was, src); len(differs)+len(more) > 0 {
@@ -139,9 +139,9 @@ func (a *attempt) splitsChanged(manifest *pb.Manifest) bool {
 
 // redeclared reports whether the job declares other source columns than old has, so that the
 // columns of its operators change. A drain reads no input, and keeps the committed columns.
-func (a *attempt) redeclared(old *pb.Manifest) bool {
+func (a *analysis) redeclared(old *pb.Manifest) bool {
 	schemas, err := a.committedSchemas(old)
-	if err != nil || old.Ended || a.flags.Drain {
+	if err != nil || old.Ended || a.intent.Drain {
 		return false
 	}
 	differs := false

@@ -14,17 +14,17 @@ import (
 // ReadManifest returns the manifest that a start follows, which is nil if the job has never run. If
 // CURRENT is lost or obsolete, only --fresh can do without it. If the job's plan is lost, and this
 // program has the same one, ReadManifest stores it again, except in a dry run.
-func ReadManifest(ctx context.Context, env *Env, flags Flags) (checkpoint.Head, error) {
-	head, err := readHead(ctx, env.Store, flags)
+func ReadManifest(ctx context.Context, env *Env, intent Intent) (checkpoint.Head, error) {
+	head, err := readHead(ctx, env.Store, intent)
 	if head.Manifest.GetInstance().GetRemoving() {
 		return checkpoint.Head{}, base.WithKind(base.Invalid, fmt.Errorf("job %q is being removed from bucket %s. "+
 			"Complete that with sabot rm; the next start then begins a new job", head.Manifest.Job, env.Bucket))
 	}
-	lost := supplyPlan(ctx, env, flags, err)
+	lost := supplyPlan(ctx, env, intent, err)
 	if lost == nil {
 		return head, err
 	}
-	head, err = readHead(ctx, env.Store, flags)
+	head, err = readHead(ctx, env.Store, intent)
 	if err == nil && head.Manifest != nil && !env.DryRun {
 		env.Notice("The bucket has lost the job's plan. This program has the same plan, and stores it again.")
 		_, err = env.Store.RepairDefinition(ctx, head.Manifest, lost)
@@ -33,11 +33,11 @@ func ReadManifest(ctx context.Context, env *Env, flags Flags) (checkpoint.Head, 
 }
 
 // readHead is like ReadManifest, but cannot do without the stored plan.
-func readHead(ctx context.Context, store *checkpoint.Store, flags Flags) (head checkpoint.Head, err error) {
+func readHead(ctx context.Context, store *checkpoint.Store, intent Intent) (head checkpoint.Head, err error) {
 	switch {
-	case flags.Fresh && !flags.wasStandby(): // a standby ignores --fresh, see afterStandby
+	case intent.StartOver:
 		head, err = store.ReadHeadToReplace(ctx)
-	case flags.Invocation: // an idle one need not read BACKUP; see coord.Options.Unchecked
+	case intent.Invocation: // an idle one need not read BACKUP; see coord.Options.Unchecked
 		head.Manifest, head.Version, err = store.Find(ctx)
 	default:
 		head.Manifest, head.Version, err = store.FindNewest(ctx)
@@ -51,16 +51,16 @@ func readHead(ctx context.Context, store *checkpoint.Store, flags Flags) (head c
 // supplyPlan handles an error of reading the manifest. If the bucket has lost the job's plan, and a
 // first start of this program would store the very same one, it hands that to the store, and returns
 // the lost objects. The caller can then read the manifest again. Otherwise it returns nil.
-func supplyPlan(ctx context.Context, env *Env, flags Flags, readErr error) []checkpoint.BadObject {
+func supplyPlan(ctx context.Context, env *Env, intent Intent, readErr error) []checkpoint.BadObject {
 	lost, ok := errors.AsType[*checkpoint.LostPlanError](readErr)
 	if !ok {
 		return nil
 	}
 	quiet := env.Fork(func(string) {})
 	defer quiet.Close()
-	ofFirstStart := flags.Applied()
+	ofFirstStart := Intent{Flags: intent.Flags}
 	ofFirstStart.Drain = false
-	first, err := Prepare(dryrun.With(ctx, nil), quiet, ofFirstStart, checkpoint.Head{})
+	first, err := decideOnly(dryrun.With(ctx, nil), quiet, ofFirstStart, nil)
 	if err != nil {
 		env.Log.Warn("could not build the lost plan again", "error", err)
 		return nil

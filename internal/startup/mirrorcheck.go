@@ -20,14 +20,14 @@ const maxReportedTables = 20
 // that would be set aside to the reporter of ctx. Unless it fails, later plans with env or its
 // forks use the same tables instead of listing them again, so env must be a dry run that is not in
 // use.
-func RehearseMirror(ctx context.Context, env *Env, flags Flags, last *pb.Manifest, catalog *plan.Node) error {
-	was, err := mirroredPlan(flags, last)
+func RehearseMirror(ctx context.Context, env *Env, intent Intent, last *pb.Manifest, catalog *plan.Node) error {
+	was, err := mirroredPlan(intent, last)
 	if err != nil {
 		return err
 	}
 	noting := env.Fork(func(text string) { dryrun.Note(ctx, "%s", text) })
 	defer noting.Close()
-	p, m := newMirrorPlanner(noting, flags, last, was), catalog.Impl.(*mirror.Mirror)
+	p, m := newMirrorPlanner(noting, intent, last, was), catalog.Impl.(*mirror.Mirror)
 	listed, err := p.list(ctx, m)
 	if err != nil {
 		return err

@@ -20,10 +20,10 @@ import (
 
 // mirrorPlanner lists the tables of a job's mirrors, and decides on them; see package mirror.
 type mirrorPlanner struct {
-	env   *Env
-	flags Flags
-	last  *pb.Manifest // may be nil
-	was   *plan.Plan   // the plan to continue from; empty if there is none
+	env    *Env
+	intent Intent
+	last   *pb.Manifest // may be nil
+	was    *plan.Plan   // the plan to continue from; empty if there is none
 	// claims lists the tables of each mirror that has been planned. Any other mirror still claims its tables in was.
 	claims map[string][]plan.MirrorTable
 }
@@ -35,8 +35,8 @@ type plannedMirror struct {
 	tables []mirror.Table
 }
 
-func newMirrorPlanner(env *Env, flags Flags, last *pb.Manifest, was *plan.Plan) *mirrorPlanner {
-	p := &mirrorPlanner{env: env, flags: flags, last: last, was: was, claims: map[string][]plan.MirrorTable{}}
+func newMirrorPlanner(env *Env, intent Intent, last *pb.Manifest, was *plan.Plan) *mirrorPlanner {
+	p := &mirrorPlanner{env: env, intent: intent, last: last, was: was, claims: map[string][]plan.MirrorTable{}}
 	for name, tables := range env.rehearsed {
 		p.claims[name] = mirror.Describe(name, tables).Tables
 	}
@@ -67,16 +67,16 @@ func (p *mirrorPlanner) takenFrom(name string) map[string]string {
 }
 
 // planMirrors returns the mirrors of the job for a start from last, which may be nil.
-func planMirrors(ctx context.Context, env *Env, flags Flags, last *pb.Manifest) (all []plannedMirror, err error) {
+func planMirrors(ctx context.Context, env *Env, intent Intent, last *pb.Manifest) (all []plannedMirror, err error) {
 	catalogs := catalogsOf(env.Job.Outline)
 	if len(catalogs) == 0 {
 		return nil, nil
 	}
-	was, err := mirroredPlan(flags, last)
+	was, err := mirroredPlan(intent, last)
 	if err != nil {
 		return nil, err
 	}
-	p := newMirrorPlanner(env, flags, last, was)
+	p := newMirrorPlanner(env, intent, last, was)
 	for _, n := range catalogs {
 		m := plannedMirror{Mirror: n.Impl.(*mirror.Mirror), at: n.At}
 		if m.tables, err = p.plan(ctx, m.Mirror); err != nil {
@@ -90,13 +90,13 @@ func planMirrors(ctx context.Context, env *Env, flags Flags, last *pb.Manifest) 
 
 // mirroredPlan returns the plan from which mirrors continue. Unlike SQL, a mirror remembers its
 // tables even if the run has read nothing, because it has claimed their destinations.
-func mirroredPlan(flags Flags, last *pb.Manifest) (*plan.Plan, error) {
+func mirroredPlan(intent Intent, last *pb.Manifest) (*plan.Plan, error) {
 	restarted := &plan.Plan{}
 	if last == nil {
 		return restarted, nil
 	}
 	was, err := CommittedPlan(last)
-	if !flags.Fresh {
+	if !intent.StartOver {
 		return was, err
 	}
 	if err == nil { // --fresh is also the remedy for a plan that is lost
@@ -128,8 +128,8 @@ func (p *mirrorPlanner) plan(ctx context.Context, m *mirror.Mirror) ([]mirror.Ta
 		// A resumed run can start during an outage. Its discovery catches up with the tables later.
 		mayWait := base.KindOf(err) == base.Retry && hasProgress(p.last) && p.was.Node(m.Name) != nil
 		isRestored := p.last.GetRecovery() != nil || p.last.GetCloned() || len(p.last.GetRewound()) > 0
-		wantsChange := len(p.flags.Resnapshot)+len(p.flags.Rejections) > 0 || isRestored
-		if tables, ok := m.Keep(p.was.MirrorOf(m.Name)); ok && mayWait && !wantsChange && !p.flags.UntilIdle {
+		wantsChange := len(p.intent.Resnapshot)+len(p.intent.Rejections) > 0 || isRestored
+		if tables, ok := m.Keep(p.was.MirrorOf(m.Name)); ok && mayWait && !wantsChange && !p.intent.UntilIdle {
 			p.env.noticeOnce(fmt.Sprintf("The database of mirror %q cannot be reached yet: %v", m.Name, err))
 			return tables, nil
 		}
@@ -154,7 +154,7 @@ func (p *mirrorPlanner) plan(ctx context.Context, m *mirror.Mirror) ([]mirror.Ta
 
 func (p *mirrorPlanner) list(ctx context.Context, m *mirror.Mirror) ([]connectors.ListedTable, error) {
 	req := connectors.TablesRequest{Env: p.env.ForConnectors(p.last.GetRun()), Mirror: m.Name, Matches: m.Matches}
-	req.First = p.flags.Fresh || !hasProgress(p.last) || p.was.Node(m.Name) == nil
+	req.First = p.intent.StartOver || !hasProgress(p.last) || p.was.Node(m.Name) == nil
 	req.OnDemand = m.IsOnDemand()
 	req.Notice = p.env.noticeOnce
 	req.Warn = func(text string) { p.env.noticeOnce(fmt.Sprintf("Warning: mirror %q: %s.", m.Name, text)) }
@@ -174,7 +174,7 @@ func (p *mirrorPlanner) decide(ctx context.Context, m *mirror.Mirror,
 			return nil
 		},
 		// After a recovery, the log no longer reaches back to the restored checkpoint.
-		CopyAll:  slices.Contains(p.flags.Resnapshot, m.Name) || p.last.GetRecovery() != nil,
+		CopyAll:  slices.Contains(p.intent.Resnapshot, m.Name) || p.last.GetRecovery() != nil,
 		Failed:   map[string]string{},
 		Named:    map[string]bool{},
 		Replaced: p.lostDestinations(ctx, m),
@@ -182,14 +182,14 @@ func (p *mirrorPlanner) decide(ctx context.Context, m *mirror.Mirror,
 		Cloned:   p.last.GetCloned(),
 		Rewound:  p.last.GetRewound(),
 	}
-	for _, name := range p.flags.Resnapshot {
+	for _, name := range p.intent.Resnapshot {
 		if table, ok := strings.CutPrefix(name, m.Name+"."); ok && len(facts.Earlier.Tables) > 0 {
 			if t, err := mirror.FindDotted(facts.Earlier, table); err == nil { // resolveResnapshots reports the error
 				facts.Named[t.Source] = true
 			}
 		}
 	}
-	failed, err := LeftOut(p.env.Job.Outline, p.flags, p.last, p.env.Clock.Now())
+	failed, err := LeftOut(p.env.Job.Outline, p.intent, p.last, p.env.Clock.Now())
 	if err != nil {
 		return nil, err
 	}
@@ -203,7 +203,7 @@ func (p *mirrorPlanner) decide(ctx context.Context, m *mirror.Mirror,
 			facts.InFirstCopy[source.Name] = split.Copy == pb.TableCopy_FIRST_COPY
 		}
 	}
-	for _, r := range p.flags.Rejections {
+	for _, r := range p.intent.Rejections {
 		if r.Cause == pb.Rejection_CHANGED_DESTINATION {
 			facts.Replaced[r.Operator] = true
 		}
@@ -241,8 +241,8 @@ func (p *mirrorPlanner) traceColumns(ctx context.Context, m *mirror.Mirror, t pl
 
 // CheckMirror lists the tables of a mirror of the running plan p. It returns connectors.ErrReplan if a start from
 // manifest would plan them differently.
-func CheckMirror(ctx context.Context, env *Env, flags Flags, p *plan.Plan, manifest *pb.Manifest, name string) error {
-	planner, m := newMirrorPlanner(env, flags, manifest, p), p.Node(name).Impl.(*mirror.Mirror)
+func CheckMirror(ctx context.Context, env *Env, intent Intent, p *plan.Plan, manifest *pb.Manifest, name string) error {
+	planner, m := newMirrorPlanner(env, intent, manifest, p), p.Node(name).Impl.(*mirror.Mirror)
 	listed, err := planner.list(ctx, m)
 	if err != nil {
 		return err

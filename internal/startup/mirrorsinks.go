@@ -50,11 +50,11 @@ func (p *mirrorPlanner) try(ctx context.Context, t *mirror.Table, want connector
 // checkRejections fails unless the destination of some other table works. If all are affected, as by an expired
 // password, setting them aside would only cause needless copies.
 func (p *mirrorPlanner) checkRejections(ctx context.Context, tables []mirror.Table) error {
-	i := slices.IndexFunc(p.flags.Rejections, func(r *pb.Rejection) bool { return r.Cause == pb.Rejection_DESTINATION })
+	i := slices.IndexFunc(p.intent.Rejections, func(r *pb.Rejection) bool { return r.Cause == pb.Rejection_DESTINATION })
 	if i < 0 {
 		return nil
 	}
-	rejection := p.flags.Rejections[i]
+	rejection := p.intent.Rejections[i]
 	rejected := slices.IndexFunc(tables, func(t mirror.Table) bool {
 		return t.Sink == rejection.Operator && !t.Active()
 	})
@@ -79,8 +79,8 @@ func (p *mirrorPlanner) checkRejections(ctx context.Context, tables []mirror.Tab
 		return outage
 	}
 	t := tables[rejected]
-	return base.WithKind(base.Invalid, fmt.Errorf("the destination of table %s has rejected its rows: %s", t.Name(),
-		rejection.Error))
+	err := fmt.Errorf("the destination of table %s has rejected its rows: %s", t.Name(), rejection.Error)
+	return explained{base.WithKind(base.Invalid, err)}
 }
 
 // resumeTimeout bounds the time that a table which is still stuck adds to a start.
@@ -143,7 +143,7 @@ func (p *mirrorPlanner) examine(ctx context.Context, t *mirror.Table, isNamed bo
 		return fmt.Errorf("its destination cannot take it: %w", verdict)
 	}
 	t.Listing.IntoEmpty, t.Listing.IntoForeign = !hasRows, hasRows && !isNamed
-	if verdict == nil || isNamed || p.flags.Fresh || p.flags.Existing == ReplaceExisting {
+	if verdict == nil || isNamed || p.intent.StartOver || p.intent.Existing == ReplaceExisting {
 		return nil
 	}
 	remedy := "--resnapshot " + t.Source + " (for all such tables, --existing-output=replace)"

@@ -39,7 +39,7 @@ func (p *mirrorPlanner) lostDestinations(ctx context.Context, m *mirror.Mirror) 
 	if m.IsOnDemand() { // the earlier plan may still have destinations
 		return lost
 	}
-	if p.last == nil || p.flags.Fresh || p.last.Cloned || p.last.Recovery != nil { // all tables are copied anyway
+	if p.last == nil || p.intent.StartOver || p.last.Cloned || p.last.Recovery != nil { // all tables are copied anyway
 		return lost
 	}
 	// Skip tables with a pending output or copy. Publishing it either creates the destination or
@@ -60,7 +60,7 @@ func (p *mirrorPlanner) lostDestinations(ctx context.Context, m *mirror.Mirror) 
 	switch {
 	case p.env.DryRun:
 		first = len(quiet)
-	case p.flags.Invocation:
+	case p.intent.Invocation:
 		first = 1
 	}
 	turns := p.env.turnsOf(m.Name)

@@ -57,7 +57,7 @@ func TestOnlyQuietTablesAreVerified(t *testing.T) {
 		}
 	}
 	env := &Env{Job: Job{Outline: &plan.Plan{}}, Clock: clock.Real(), Notice: func(string) {}}
-	p := newMirrorPlanner(env, Flags{}, last, &plan.Plan{Mirrors: []plan.Mirror{was}})
+	p := newMirrorPlanner(env, Intent{}, last, &plan.Plan{Mirrors: []plan.Mirror{was}})
 	got := slices.Sorted(maps.Keys(p.lostDestinations(t.Context(), m)))
 	if want := []string{plan.MirrorSinkOf("quiet")}; !slices.Equal(got, want) {
 		t.Errorf("the lost destinations are %q, want %q", got, want)

@@ -13,35 +13,35 @@ import (
 )
 
 // newRun starts a run with empty state.
-func (a *attempt) newRun(run string) error {
+func (a *analysis) newRun(run string) error {
 	last := a.facts.Last.Manifest
 	graph, err := a.bind(a.input.Schemas())
 	if err != nil {
 		return err
 	}
-	if a.flags.Fresh {
+	if a.intent.StartOver {
 		a.replaced = last
 	}
 	a.then(CheckSinks)
 	a.warnUnbounded(graph)
-	manifest, err := a.freshManifest(last, graph, run)
+	manifest, err := a.firstManifest(last, graph, run)
 	if err != nil {
 		return err
 	}
 	a.Mode, a.Graph, a.Manifest = NewRun, graph, manifest
-	if StartsOver(last) && !a.flags.Fresh {
-		a.Mode = StartOver
-		a.startOver(manifest)
+	if IsEmptied(last) && !a.intent.StartOver {
+		a.Mode = Refill
+		a.refill(manifest)
 	}
 	setComponents(manifest, a.Plan)
-	skipEmptySplits(manifest, a.Plan, a.flags.UntilIdle)
+	skipEmptySplits(manifest, a.Plan, a.intent.UntilIdle)
 	assumeTruncated(manifest, a.Plan)
 	orderSplits(manifest, a.Plan)
 	return nil
 }
 
-// freshManifest returns the first manifest of a new run.
-func (a *attempt) freshManifest(old *pb.Manifest, graph *planner.Graph, run string) (*pb.Manifest, error) {
+// firstManifest returns the first manifest of a new run.
+func (a *analysis) firstManifest(old *pb.Manifest, graph *planner.Graph, run string) (*pb.Manifest, error) {
 	encoded, err := graph.Plan.Encode()
 	if err != nil {
 		return nil, err
@@ -53,13 +53,13 @@ func (a *attempt) freshManifest(old *pb.Manifest, graph *planner.Graph, run stri
 		Fingerprint: graph.Fingerprint(),
 		Now:         a.facts.Now,
 	}
-	s.Sources = a.input.entries(a.flags)
+	s.Sources = a.input.entries(a.intent)
 	if s.Tables, err = graph.Tables(); err != nil {
 		return nil, err
 	}
 	for _, st := range graph.Stages {
 		if st.Keyed() {
-			out := checkpoint.NewStage(uint32(st.ID), a.flags.partitions(), checkpoint.TargetEntries(a.flags.Lanes))
+			out := checkpoint.NewStage(uint32(st.ID), a.intent.partitions(), checkpoint.TargetEntries(a.intent.Lanes))
 			out.Imports = st.Imports
 			s.Stages = append(s.Stages, out)
 		}
@@ -69,8 +69,8 @@ func (a *attempt) freshManifest(old *pb.Manifest, graph *planner.Graph, run stri
 	return manifest, nil
 }
 
-// startOver completes the first manifest of a run whose state a recovery has discarded.
-func (a *attempt) startOver(manifest *pb.Manifest) {
+// refill completes the first manifest of a run whose state a recovery has discarded.
+func (a *analysis) refill(manifest *pb.Manifest) {
 	a.thenNotice("Job %q reads its sources from the beginning, as its recovery requires.", a.Plan.Job)
 	// A new snapshot counts as one transaction, so readers of a keyed sink never see a partial table.
 	for _, n := range a.Plan.Nodes {
@@ -83,14 +83,14 @@ func (a *attempt) startOver(manifest *pb.Manifest) {
 
 // warnUnbounded warns about operators that wait for the end of an unbounded input, and would
 // therefore never emit.
-func (a *attempt) warnUnbounded(graph *planner.Graph) {
+func (a *analysis) warnUnbounded(graph *planner.Graph) {
 	unbounded := make([]string, len(graph.Nodes)) // by node: why its input is unbounded
 	for i, n := range graph.Nodes {               // in topological order
 		switch {
 		case n.Spec.Source == nil:
 		case DiscovererOf(n.Spec) != nil:
 			unbounded[i] = fmt.Sprintf("the source %q never ends", n.Spec.Name)
-		case a.flags.live(n.Spec):
+		case a.intent.live(n.Spec):
 			unbounded[i] = "the input does not end in a run with --until-idle"
 		}
 		for _, in := range n.Spec.Inputs {

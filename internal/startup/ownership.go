@@ -1,6 +1,7 @@
 package startup
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -14,6 +15,7 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/control/request"
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/startup/ownership"
 )
@@ -42,7 +44,7 @@ func claimResources(ctx context.Context, env *Env, d Decision) (resources, error
 		}
 	}
 	r.Changes = ownership.Compare(last.GetInstance().GetResources(), r.needs)
-	if d.Flags.Claim {
+	if d.Intent.Claim {
 		return r, nil
 	}
 	reachesOut := len(last.GetInstance().GetResources())+len(r.idle) > 0 || hasRemoteDestination(d.Plan)
@@ -85,7 +87,7 @@ func hasRemoteDestination(p *plan.Plan) bool {
 
 // checkFree returns an error if a resource that is new to the job belongs to someone else.
 func checkFree(ctx context.Context, n ownership.Need) error {
-	source, name := n.Sources[0].Label(), checkpoint.DescribeResource(n.Record())
+	source, name := n.Sources[0].TableName(), checkpoint.DescribeResource(n.Record())
 	taken, err := n.Admin.IsTaken(ctx, n.Resource)
 	switch {
 	case err != nil:
@@ -114,10 +116,10 @@ func (r resources) checkSwitch(d Decision, added ownership.Need) error {
 	}
 	for _, n := range added.Sources {
 		_, captures := connectors.AsCapture(n.Impl)
-		continues := checkpoint.SourceOf(d.basis.resumed, n.Name) != nil && !slices.Contains(d.Flags.Resnapshot, n.Name)
+		continues := checkpoint.SourceOf(d.basis.resumed, n.Name) != nil && !slices.Contains(d.Intent.Resnapshot, n.Name)
 		if continues && (captures || n.IsMirrorCatalog()) {
 			return base.WithKind(base.Invalid, fmt.Errorf("source %q has been read through %s, and cannot continue with "+
-				"%s. Undo the change, or start the job with --resnapshot %[1]s", n.Name,
+				"%s. Undo the change, or start the job with --resnapshot %[1]s", n.TableName(),
 				checkpoint.DescribeResource(r.Unused[i]), added.Name))
 		}
 	}
@@ -128,21 +130,22 @@ func (r resources) checkSwitch(d Decision, added ownership.Need) error {
 // last step before the commit, so that a start that is refused removes nothing.
 func (a *applier) recordInstance(ctx context.Context, r resources) {
 	was := a.d.last.Manifest.GetInstance()
-	instance := &pb.Instance{Id: a.env.ForConnectors("").Instance, Home: a.env.Home, LastRepair: a.d.Flags.Repair}
-	instance.LastRequest = max(was.GetLastRequest(), a.d.Flags.clients.settled)
-	if instance.Home == "" {
-		instance.Home = was.GetHome()
+	instance := &pb.Instance{}
+	if was != nil {
+		instance = proto.CloneOf(was)
 	}
-	if instance.LastRepair == "" {
-		instance.LastRepair = was.GetLastRepair()
-	}
+	instance.Id = a.env.ForConnectors("").Instance
+	instance.Home = cmp.Or(a.env.Home, instance.Home)
+	request.Owner.Settle(instance, a.d.Intent.repairs.outcomes())
+	request.Clients.Settle(instance, a.d.Intent.clients.outcomes)
+	instance.Resources = nil
 	for _, n := range r.needs {
 		instance.Resources = append(instance.Resources, n.Record())
 	}
 	ctx, cancel := context.WithTimeout(ctx, releaseTimeout)
 	defer cancel()
 	for _, unused := range r.Unused {
-		if slices.Contains(a.d.Flags.Forget, unused.Name) || a.release(ctx, unused, r) {
+		if slices.Contains(a.d.Intent.Forget, unused.Name) || a.release(ctx, unused, r) {
 			continue
 		}
 		kept := proto.CloneOf(unused)

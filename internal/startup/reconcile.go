@@ -20,7 +20,7 @@ import (
 // reconciliation survives crashes.
 type reconciler struct {
 	env           *Env
-	flags         Flags
+	intent        Intent
 	inspected     map[string]inspection // by sink
 	graph         *planner.Graph
 	old, manifest *pb.Manifest
@@ -41,12 +41,12 @@ func (c *reconciler) reconcile(ctx context.Context) ([]removal, error) {
 			refused = append(refused, c.rewind(ctx, n.Spec))
 		case old.GetRun() != manifest.Run:
 			refused = append(refused, c.newRun(ctx, n))
-		case StartsOver(old):
-			c.startedOver(n)
+		case IsEmptied(old):
+			c.refilled(n)
 		case slices.Contains(manifest.Rewound, n.Spec.Name):
 			c.confirmExclusive(ctx, n.Spec)
 			refused = append(refused, c.restored(n))
-		case c.flags.resnapshots(graph.Plan, n.Spec):
+		case c.intent.resnapshots(graph.Plan, n.Spec):
 			c.confirmExclusive(ctx, n.Spec)
 			c.rewrite(n)
 		case c.inspected[n.Spec.Name].accepted:
@@ -65,7 +65,7 @@ func (c *reconciler) reconcile(ctx context.Context) ([]removal, error) {
 func (c *reconciler) newRun(ctx context.Context, n *planner.Node) error {
 	// A run that has read nothing may be replaced before it has published its truncate.
 	inherited := c.inheritsTruncate(n.Spec)
-	requested := c.flags.Existing == ReplaceExisting || (c.flags.Fresh && c.flags.Existing != AdoptExisting)
+	requested := c.intent.Existing == ReplaceExisting || (c.intent.StartOver && c.intent.Existing != AdoptExisting)
 	replace := inherited || requested
 	result := checkpoint.ResultOf(c.manifest, n.Spec.Name)
 	if !replace && result == nil && !c.copiesTable(n) {
@@ -106,13 +106,13 @@ func (c *reconciler) changed(n *planner.Node) error {
 		remedy := ""
 		if c.copiesTable(n) {
 			source := c.graph.Plan.SourcesOf(n.Spec)[0]
-			remedy = fmt.Sprintf(" To write them again, start the job with --resnapshot %s.", source.Name)
+			remedy = fmt.Sprintf(" To write them again, start the job with --resnapshot %s.", source.TableName())
 		}
 		c.env.Notice(fmt.Sprintf("Sink %q: %s gets only the rows from now on, because the job has no copy of the "+
 			"earlier rows.%s", name, placeOf(n.Spec), remedy))
 		return nil
 	}
-	if c.flags.Existing == AdoptExisting {
+	if c.intent.Existing == AdoptExisting {
 		result.Exclusive = false // the destination may have rows of others now
 		checkpoint.Reconcile(c.manifest, name, schemacodec.Encode(n.In[0].Columns), false)
 		return nil
@@ -164,7 +164,7 @@ func (c *reconciler) inheritsTruncate(n *plan.Node) bool {
 		return false
 	}
 	was, err := CommittedPlan(c.old)
-	return err == nil && !c.flags.Fresh && was.Node(n.Name).Sink.Identity == n.Sink.Identity
+	return err == nil && !c.intent.StartOver && was.Node(n.Name).Sink.Identity == n.Sink.Identity
 }
 
 // confirmExclusive clears pb.Table.Exclusive if others have added rows to a destination that was once empty.
@@ -188,7 +188,7 @@ func (c *reconciler) restored(n *planner.Node) error {
 		return nil
 	case result == nil && c.old.Recovery != nil: // the user has accepted that rows overwrite their keys
 		return nil
-	case c.flags.Existing == AdoptExisting:
+	case c.intent.Existing == AdoptExisting:
 		checkpoint.Reconcile(c.manifest, name, schemacodec.Encode(n.In[0].Columns), false)
 		return nil
 	case obstacle != "":
@@ -211,16 +211,16 @@ func (c *reconciler) restored(n *planner.Node) error {
 		name, placeOf(n.Spec), obstacle))
 }
 
-// startedOver replaces the rows in a sink's destination with the result of reading all input again.
+// refilled replaces the rows in a sink's destination with the result of reading all input again.
 // The rows of an append-only stream only overwrite their keys, since the source may have expired some.
-func (c *reconciler) startedOver(n *planner.Node) {
+func (c *reconciler) refilled(n *planner.Node) {
 	name := n.Spec.Name
 	result := checkpoint.ResultOf(c.manifest, name)
 	if result != nil {
 		result.Complete = true
 	}
 	changes := result != nil || c.copiesTable(n)
-	if !changes || c.flags.Existing == AdoptExisting || c.truncateBlocker(n) != "" {
+	if !changes || c.intent.Existing == AdoptExisting || c.truncateBlocker(n) != "" {
 		c.env.Notice(fmt.Sprintf("Sink %q: existing rows in %s stay unless their keys are written again.", name,
 			placeOf(n.Spec)))
 		return
@@ -244,7 +244,7 @@ func ownedDestination(old *pb.Manifest, sink *plan.Node) bool {
 func (c *reconciler) rewind(ctx context.Context, n *plan.Node) error {
 	s, ok := n.Impl.(connectors.Rewinder)
 	i := slices.IndexFunc(c.manifest.VoidOutputs, func(v *pb.VoidOutputs) bool { return v.Sink == n.Name })
-	if !ok || i < 0 || !n.Publishes() || c.flags.Existing == AdoptExisting || c.env.DryRun {
+	if !ok || i < 0 || !n.Publishes() || c.intent.Existing == AdoptExisting || c.env.DryRun {
 		return nil
 	}
 	void := c.manifest.VoidOutputs[i]

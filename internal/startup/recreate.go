@@ -16,7 +16,7 @@ import (
 func (c *sinkChecker) findOutgrown(ctx context.Context, p *plan.Plan, n *plan.Node, req connectors.InspectRequest) (
 	*connectors.InspectRequest, error) {
 	sink, ok := n.Impl.(connectors.Recreator)
-	if !ok || c.replaced == nil || c.flags.Existing == AdoptExisting || p.SharesDestination(n) != nil {
+	if !ok || c.replaced == nil || c.intent.Existing == AdoptExisting || p.SharesDestination(n) != nil {
 		return nil, nil
 	}
 	// The sink may have had another name.

@@ -9,7 +9,6 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base"
-	"github.com/sabot-stream/sabot/internal/plan"
 )
 
 // refresher updates a resumed manifest with the splits that appeared while the job was stopped.
@@ -32,7 +31,7 @@ func (r *refresher) refresh(ctx context.Context) error {
 		return nil
 	}
 	for _, src := range manifest.Sources {
-		src.Live = r.flags.live(r.Plan.Node(src.Name))
+		src.Live = r.intent.live(r.Plan.Node(src.Name))
 	}
 	all := checkpoint.Twins(manifest)
 	for _, twins := range all {
@@ -104,10 +103,11 @@ func (r *refresher) applyDiscovered(ctx context.Context, twins []string, listing
 	if abandoned {
 		listings, err = r.listTwins(ctx, manifest, twins, true)
 	}
-	if err != nil && r.flags.UntilIdle {
-		return fmt.Errorf("list the input of %q: %w", plan.TableOfSource(twins[0]), err)
+	table := r.Plan.TableReadBy(twins[0])
+	if err != nil && r.intent.UntilIdle {
+		return fmt.Errorf("list the input of %q: %w", table, err)
 	} else if err != nil { // do not fail the takeover; the coordinator retries
-		r.Env.Notice(fmt.Sprintf("Split discovery for source %q failed and will be retried: %v", twins[0], err))
+		r.Env.Notice(fmt.Sprintf("Split discovery for source %q failed and will be retried: %v", table, err))
 		for _, name := range twins { // each may have been described at another time
 			checkpoint.SourceOf(manifest, name).TwinsDiffer = len(twins) > 1
 		}

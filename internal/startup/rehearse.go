@@ -7,7 +7,6 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
-	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base"
@@ -18,11 +17,11 @@ import (
 
 // Rehearse decides like a start from last, but changes nothing and shows no notices. It returns the
 // comparison of a changed job, even with an error, and nil if the job is unchanged.
-func Rehearse(ctx context.Context, env *Env, flags Flags, last *pb.Manifest) (*edit.Decision, error) {
+func Rehearse(ctx context.Context, env *Env, intent Intent, last *pb.Manifest) (*edit.Decision, error) {
 	ctx = dryrun.With(ctx, nil)
 	quiet := env.Fork(func(string) {})
 	defer quiet.Close()
-	d, err := Prepare(ctx, quiet, flags, checkpoint.Head{Manifest: last})
+	d, err := decideOnly(ctx, quiet, intent, last)
 	// The sinks of a new run or a clone have had no trial.
 	if slices.ContainsFunc(d.Actions, func(a Action) bool { return a.Kind == CheckSinks }) {
 		err = newSinkChecker(quiet, d.basis, d.Graph, d.Manifest).check(ctx, nil)
@@ -33,9 +32,9 @@ func Rehearse(ctx context.Context, env *Env, flags Flags, last *pb.Manifest) (*e
 // Check goes through a start from last, which may be nil, as far as it can without writing. env must be
 // a dry run. Check returns the error that would end the start, and passes other problems and notes to
 // the reporter of ctx.
-func Check(ctx context.Context, env *Env, flags Flags, last *pb.Manifest) error {
+func Check(ctx context.Context, env *Env, intent Intent, last *pb.Manifest) error {
 	quiet := dryrun.With(ctx, nil) // the sources have reported their problems
-	d, err := Prepare(quiet, env, flags, checkpoint.Head{Manifest: last})
+	d, err := decideOnly(quiet, env, intent, last)
 	if err != nil {
 		return err
 	}
@@ -55,14 +54,14 @@ func Check(ctx context.Context, env *Env, flags Flags, last *pb.Manifest) error 
 		}
 	}
 	// After a restore, a start may delete rows although no flag asks for that.
-	if len(d.Manifest.Rewound) > 0 || StartsOver(last) {
+	if len(d.Manifest.Rewound) > 0 || IsEmptied(last) {
 		deletions, err := a.reconcile(quiet)
 		dryrun.Problem(ctx, err)
 		if len(deletions) > 0 {
 			dryrun.Note(ctx, "the start needs --yes or a confirmation, because it deletes %s", removals(deletions))
 		}
 	}
-	claimant := newClaimant(env, d.Flags, last, d.Manifest)
+	claimant := newClaimant(env, d.Intent, last, d.Manifest)
 	for _, to := range destinations(d.Plan, env.Job.DeadLetters) {
 		if v, _, err := claimant.examine(ctx, to); base.KindOf(err) == base.Corrupt {
 			dryrun.Problem(ctx, err) // the sink reports other errors itself
@@ -75,10 +74,10 @@ func Check(ctx context.Context, env *Env, flags Flags, last *pb.Manifest) error 
 
 // CheckSink tests one sink of p as a start from last would, which may be nil. The sink must be a
 // connectors.Inspector.
-func CheckSink(ctx context.Context, env *Env, flags Flags, last *pb.Manifest, p *plan.Plan, sink *plan.Node,
+func CheckSink(ctx context.Context, env *Env, intent Intent, last *pb.Manifest, p *plan.Plan, sink *plan.Node,
 	columns *arrow.Schema) error {
-	c := sinkChecker{env: env, basis: basis{flags: flags}}
-	if flags.Fresh {
+	c := sinkChecker{env: env, basis: basis{intent: intent}}
+	if intent.StartOver {
 		c.replaced = last
 	} else {
 		c.resumed = last

@@ -130,9 +130,9 @@ func published(ctx context.Context, env *Env, p *plan.Plan, manifest *pb.Manifes
 	return out, nil
 }
 
-// FreshDeletes returns a clause that lists the outputs that --fresh would delete, or "" if there
-// are none.
-func FreshDeletes(ctx context.Context, env *Env, p *plan.Plan, manifest *pb.Manifest) string {
+// StartOverDeletes returns a clause that lists the outputs that --fresh would delete, or "" if
+// there are none.
+func StartOverDeletes(ctx context.Context, env *Env, p *plan.Plan, manifest *pb.Manifest) string {
 	deletions, err := published(ctx, env, p, manifest)
 	for _, n := range p.Nodes {
 		if isUpsertSink(n) && connectors.OfSink(n.Impl).Truncates && checkpoint.RowsInto(manifest, n.Name) > 0 {
@@ -148,24 +148,33 @@ func FreshDeletes(ctx context.Context, env *Env, p *plan.Plan, manifest *pb.Mani
 	return ", which deletes the job's published output:\n  " + removals(deletions)
 }
 
-// ExplainFresh appends the clause of FreshDeletes to a refusal that ends by suggesting --fresh.
-func ExplainFresh(ctx context.Context, env *Env, p *plan.Plan, old *pb.Manifest, err error) error {
-	if refusal, ok := errors.AsType[*ResumeError](err); !ok || !refusal.suggestsFresh || old == nil {
+// ExplainStartOver appends the clause of StartOverDeletes to a refusal that ends by suggesting
+// --fresh.
+func ExplainStartOver(ctx context.Context, env *Env, p *plan.Plan, old *pb.Manifest, err error) error {
+	if refusal, ok := errors.AsType[*ResumeError](err); !ok || !refusal.suggestsStartOver || old == nil {
 		return err
 	}
-	if deletes := FreshDeletes(ctx, env, p, old); deletes != "" {
+	if deletes := StartOverDeletes(ctx, env, p, old); deletes != "" {
 		return fmt.Errorf("%w%s", err, deletes)
 	}
 	return err
 }
 
-// confirm passes the pending deletions to Env.Confirm, or shows them as a notice.
-func confirm(ctx context.Context, env *Env, flags Flags, deletions []removal) error {
-	if len(deletions) == 0 {
+// confirm passes the pending losses and deletions to Env.Confirm, or shows them as a notice.
+func confirm(ctx context.Context, env *Env, intent Intent, losses []string, deletions []removal) error {
+	var parts []string
+	if len(losses) > 0 {
+		parts = append(parts, "This start discards state that it may be unable to compute again:\n  "+
+			strings.Join(losses, "\n  "))
+	}
+	if len(deletions) > 0 {
+		parts = append(parts, "This start deletes the following published output:\n  "+removals(deletions))
+	}
+	if parts == nil {
 		return nil
 	}
-	list := "This start deletes the following published output:\n  " + removals(deletions)
-	if env.Confirm != nil && !flags.Confirmed {
+	list := strings.Join(parts, "\n")
+	if env.Confirm != nil && !intent.repairs.deletesOutput() { // sabot repair has asked already
 		return env.Confirm(ctx, list)
 	}
 	env.Notice(list)

@@ -11,7 +11,7 @@ import (
 // hasMore reports whether a job that has reached the end of its input has new splits, a live
 // source or dead letters to replay.
 func (b basis) hasMore(old *pb.Manifest) bool {
-	for _, src := range b.input.entries(b.flags) {
+	for _, src := range b.input.entries(b.intent) {
 		was := checkpoint.SourceOf(old, src.Name)
 		if was == nil || src.Live {
 			return true

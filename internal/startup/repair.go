@@ -1,56 +1,121 @@
 package startup
 
 import (
-	"context"
+	"cmp"
 	"fmt"
 	"slices"
-	"sync"
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
-	"github.com/sabot-stream/sabot/internal/control/clientview"
-	"github.com/sabot-stream/sabot/internal/control/repair"
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/control/request"
 	"github.com/sabot-stream/sabot/internal/plan"
 )
 
-// ReadStart is like ReadManifest, but also looks for a repair that has been requested through the
-// bucket, and for the requests of clients. It returns the flags with these, and with the flags of a pending repair.
-func ReadStart(ctx context.Context, env *Env, flags Flags) (checkpoint.Head, Flags, error) {
-	var request *repair.Request
-	var requestErr error
-	var ofClients []clientview.Request
-	var reading sync.WaitGroup
-	if !flags.Drain { // a drain must finish the run as it is
-		reading.Go(func() { request, requestErr = repair.Read(ctx, env.Store) })
-		reading.Go(func() { ofClients = readRequests(ctx, env) })
-	}
-	head, err := ReadManifest(ctx, env, flags)
-	reading.Wait()
-	flags.Requests = ofClients
-	if err == nil {
-		err = requestErr
-	}
-	if request == nil || (flags.Fresh && request.HasOnlyRows()) {
-		return head, flags, err
-	}
-	requested := flags.with(request)
-	if err != nil && request.Fresh { // a fresh start can do without an intact manifest
-		if standIn, freshErr := ReadManifest(ctx, env, requested); freshErr == nil && request.IsPending(standIn.Manifest) {
-			head, err = standIn, nil
-		}
-	}
-	if err != nil || !request.IsPending(head.Manifest) {
-		return head, flags, err
-	}
-	env.noticeOnce(fmt.Sprintf("Carrying out the repair that was requested at %s: %s.",
-		request.At.UTC().Format("2006-01-02 15:04:05 UTC"), request))
-	return head, requested, nil
+// repairs holds the requests of the owner that one attempt settles.
+type repairs struct {
+	applied  []request.Request
+	refused  []*pb.Outcome
+	deferred bool // further requests must wait for the next start
 }
 
-// CheckRepair returns the error with which a start of the committed job would refuse the sources and views that a
-// request names. It needs neither the job's program nor its sources.
-func CheckRepair(r repair.Request, last *pb.Manifest) error {
+// blamedRepair is a request with which an attempt has failed.
+type blamedRepair struct {
+	request.Request
+	err error
+}
+
+// withRepairs adds the oldest pending action of the owner to an intent. Each action gets a start of
+// its own, so that neither its consent nor its failure affects another.
+func (a Attempt) withRepairs(in Intent, last *pb.Manifest) Intent {
+	for _, r := range request.Owner.Pending(a.ofOwner, last) {
+		if refusal := a.whyRefused(r, last); refusal != nil {
+			in.repairs.refused = append(in.repairs.refused, r.Outcome(refusal))
+			continue
+		}
+		switch {
+		case !r.IsRepair():
+			if a.isLaterTerm {
+				continue // It answers for a new script, which only a new process can bring.
+			}
+		case !in.IsRepair():
+			in.Action = r.Action
+		case in.HasOnlyRows() && r.HasOnlyRows() && !in.repairs.deferred: // a verification may ask for many tables
+			in.RepairRows = slices.Concat(in.RepairRows, r.RepairRows)
+		default:
+			in.repairs.deferred = true
+			continue
+		}
+		in.repairs.applied = append(in.repairs.applied, r)
+		in.AllowStateLoss = in.AllowStateLoss || r.AllowStateLoss
+		in.Existing = cmp.Or(r.Existing, in.Existing)
+	}
+	return in
+}
+
+// whyRefused returns the reason not to try a request of the owner, or nil.
+func (a Attempt) whyRefused(r request.Request, last *pb.Manifest) *plan.Refusal {
+	for _, b := range a.blamed {
+		if b.ID == r.ID {
+			return &plan.Refusal{Message: b.err.Error()}
+		}
+	}
+	// If all manifests were lost, so were the outcomes, and the request may have been carried out.
+	mayBeSettled := len(request.Owner.Outcomes(last)) == 0
+	acceptsLoss := r.StartOver || r.HasOptions()
+	switch {
+	case r.IsEmpty():
+		return &plan.Refusal{Message: "it was withdrawn"}
+	case r.Run != last.Run && (acceptsLoss || mayBeSettled):
+		return &plan.Refusal{Message: "the job has started over since it was requested"}
+	}
+	return request.Owner.Check(r)
+}
+
+// suspect returns the request to blame if the attempt fails, and reports whether there is one.
+func (r repairs) suspect() (request.Request, bool) {
+	if r.applied == nil {
+		return request.Request{}, false
+	}
+	action := slices.IndexFunc(r.applied, request.Request.IsRepair)
+	return r.applied[max(0, action)], true
+}
+
+// DeletesOutput reports whether a request may delete published output. Its sender must confirm
+// that, because the job does not ask again.
+func DeletesOutput(r request.Request) bool { return r.StartOver || r.Existing == ReplaceExisting }
+
+func (r repairs) deletesOutput() bool { return slices.ContainsFunc(r.applied, DeletesOutput) }
+
+func (r repairs) outcomes() []*pb.Outcome {
+	all := slices.Clone(r.refused)
+	for _, applied := range r.applied {
+		all = append(all, applied.Outcome(nil))
+	}
+	slices.SortFunc(all, func(a, b *pb.Outcome) int { return cmp.Compare(a.Number, b.Number) })
+	return all
+}
+
+// notice shows the outcomes, because the command that has asked may have stopped waiting.
+func (r repairs) notice(env *Env) {
+	for _, o := range r.outcomes() {
+		if o.Refusal == "" {
+			env.Notice(fmt.Sprintf("Carrying out the repair that was requested: %s.", o.Action))
+		} else if o.Action != "" { // otherwise it was withdrawn
+			env.Notice(fmt.Sprintf("Refusing the repair that was requested (%s): %s", o.Action, o.Refusal))
+		}
+	}
+}
+
+// CheckRepair returns an error if a request names a table, a view or a resource that the committed
+// job lacks. It needs neither the job's program nor its sources.
+func CheckRepair(r request.Request, last *pb.Manifest) error {
+	for _, name := range r.Forget {
+		if !slices.ContainsFunc(last.Instance.GetResources(), func(x *pb.Resource) bool { return x.Name == name }) {
+			return base.WithKind(base.Invalid, fmt.Errorf("the job keeps track of no object named %q", name))
+		}
+	}
 	if len(r.Resnapshot)+len(r.Rebuild) == 0 {
 		return nil
 	}
@@ -58,51 +123,28 @@ func CheckRepair(r repair.Request, last *pb.Manifest) error {
 	if err != nil {
 		return err
 	}
-	if err := (Flags{Rebuild: r.Rebuild, AllowStateLoss: r.AllowStateLoss}).checkRebuild(committed, last); err != nil {
+	intent := Intent{Flags: Flags{AllowStateLoss: r.AllowStateLoss}, Action: r.Action}
+	if err := intent.checkRebuild(committed, last); err != nil {
 		return err
 	}
 	names, err := resolveResnapshots(r.Resnapshot, committed, last)
 	if err != nil {
 		return err
 	}
-	_, err = Flags{Resnapshot: sourcesOfTables(names, last)}.sourcesToResnapshot(committed, last)
+	if checkpoint.HasFailedResults(last) {
+		return nil // The plan lacks the tables that only these results read, so the job must decide.
+	}
+	intent.Resnapshot = sourcesOfTables(names, committed)
+	_, err = intent.sourcesToResnapshot(committed, last)
 	return err
-}
-
-// with returns the flags for a start that carries out a request.
-func (f Flags) with(r *repair.Request) Flags {
-	if r.HasOnlyRows() {
-		f.Repair, f.rows = r.ID, r.Rows
-		return f
-	}
-	if f.wasStandby() { // the previous leader has applied this process's own flags, but not the request
-		f = f.Applied()
-		f.StandbyOf = ""
-	}
-	f.Repair, f.Confirmed = r.ID, r.Confirmed
-	f.Fresh = f.Fresh || r.Fresh
-	f.AllowStateLoss = f.AllowStateLoss || r.AllowStateLoss
-	f.Resnapshot = slices.Concat(f.Resnapshot, r.Resnapshot)
-	f.Rebuild = slices.Concat(f.Rebuild, r.Rebuild)
-	if r.Existing != "" {
-		f.Existing = r.Existing
-	}
-	return f
-}
-
-// AwaitsRows reports whether a start from manifest would read some rows of a mirror again. It
-// reports false if the request cannot be read, which need not disturb a running job.
-func AwaitsRows(ctx context.Context, env *Env, manifest *pb.Manifest) bool {
-	request, err := repair.Read(ctx, env.Store)
-	return err == nil && request.IsPending(manifest) && request.HasOnlyRows()
 }
 
 // repairRows moves the sources of the requested tables to positions at which they read the
 // requested rows again. That includes the sources of queries, which have missed the same changes.
 // Unknown tables are ignored.
-func (a *attempt) repairRows() {
-	requests := map[string]repair.Rows{}
-	for _, r := range repair.Normalize(a.flags.rows) {
+func (a *analysis) repairRows() {
+	requests := map[string]request.Rows{}
+	for _, r := range request.Normalize(a.intent.RepairRows) {
 		requests[r.Source] = r
 	}
 	for _, m := range a.Plan.Mirrors {
@@ -125,7 +167,7 @@ func (a *attempt) repairRows() {
 
 // readAgain makes a source read the rows with the given keys again, or all rows if there are no
 // keys.
-func (a *attempt) readAgain(n *plan.Node, keys [][]string) {
+func (a *analysis) readAgain(n *plan.Node, keys [][]string) {
 	impl, isCaptured := connectors.AsCapture(n.Impl)
 	splits := checkpoint.SourceOf(a.Manifest, n.Name).GetSplits()
 	if !isCaptured || len(splits) == 0 || splits[0].Position == "" { // without a position, its copy has yet to begin

@@ -1,114 +1,106 @@
 package startup
 
 import (
+	"context"
+	"encoding/json"
+	"errors"
 	"fmt"
-	"strings"
+	"slices"
+	"sync"
 
-	"github.com/apache/arrow-go/v18/arrow"
-
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
+	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/internal/plan"
-	"github.com/sabot-stream/sabot/internal/planner"
+	"github.com/sabot-stream/sabot/internal/control/request"
+	"github.com/sabot-stream/sabot/objstore"
 )
 
-// Request names a fact that Decide needs and Gather provides.
-type Request interface{ fmt.Stringer }
-
-// need is the error with which a step of Decide returns if it lacks a fact.
-type need struct{ Request }
-
-func (n need) Error() string { return "the start must first " + n.String() }
-
-// resolvePlan asks for Facts.Resolved.
-type resolvePlan struct{ flags Flags }
-
-func (resolvePlan) String() string { return "resolve the plan" }
-
-// decodePlan asks for Facts.Stored.
-type decodePlan struct{}
-
-func (decodePlan) String() string { return "decode the stored plan" }
-
-// findReplay asks for Facts.Replay.
-type findReplay struct{}
-
-func (findReplay) String() string { return "look for a replay" }
-
-// verifyState asks for Facts.Damage.
-type verifyState struct{}
-
-func (verifyState) String() string { return "verify the state" }
-
-// describeInput asks for Facts.Input.
-type describeInput struct {
-	plan     *plan.Plan
-	flags    Flags
-	run      string
-	known    *pb.Manifest // fixes the schemas and splits; nil if the sources infer them
-	stored   *plan.Plan   // the plan of known
-	standIns []*plan.Node // see edit.StandIns
-	replays  bool
-}
-
-func (r describeInput) String() string {
-	text := "describe the input anew"
-	if r.known != nil {
-		text = "describe the input as committed"
+// ReadStart is like ReadManifest, but also adds the requests in the bucket to an attempt.
+func ReadStart(ctx context.Context, env *Env, flags Flags, a Attempt) (checkpoint.Head, Attempt, error) {
+	var ownerErr error
+	var reading sync.WaitGroup
+	if !flags.Drain { // a drain must finish the run as it is
+		reading.Go(func() { a.ofOwner, ownerErr = request.Owner.Read(ctx, env.Store) })
+		reading.Go(func() { a.ofClients = readOrWarn(ctx, env, request.Clients) })
 	}
-	if len(r.flags.Resnapshot) > 0 {
-		text += ", for a snapshot of " + strings.Join(r.flags.Resnapshot, ", ")
+	intent := Intent{Flags: flags, Action: a.Own}
+	head, err := ReadManifest(ctx, env, intent)
+	reading.Wait()
+	if err == nil {
+		return head, a, ownerErr
 	}
-	return text
+	// A request to start over can do without an intact manifest.
+	startsOver := func(r request.Request) bool { return r.StartOver }
+	if objstore.IsTransient(err) || !slices.ContainsFunc(a.ofOwner, startsOver) {
+		return head, a, err
+	}
+	intent.StartOver = true
+	standIn, standInErr := ReadManifest(ctx, env, intent)
+	if standInErr != nil || !slices.ContainsFunc(request.Owner.Pending(a.ofOwner, standIn.Manifest), startsOver) {
+		return head, a, err
+	}
+	a.unreadable = err
+	return standIn, a, nil
 }
 
-// describeAdded asks for more of Input.Added.
-type describeAdded struct {
-	input   *Input
-	run     string
-	sources []*plan.Node
-	schemas map[string]*arrow.Schema // to which the program's plan is bound
+// HasRequests reports whether a running job must end its term, so that a start can settle requests.
+func HasRequests(ctx context.Context, env *Env, manifest *pb.Manifest) bool {
+	if len(request.Clients.Pending(readOrWarn(ctx, env, request.Clients), manifest)) > 0 {
+		return true
+	}
+	ofOwner := request.Owner.Pending(readOrWarn(ctx, env, request.Owner), manifest)
+	return slices.ContainsFunc(ofOwner, request.Request.IsRepair)
 }
 
-func (describeAdded) String() string { return "describe the sources that the edit adds" }
-
-// findExpired asks for more of Input.Expired.
-type findExpired struct {
-	input   *Input
-	outline *plan.Plan
-	old     *pb.Manifest
-	stored  *plan.Plan   // of old
-	sources []*plan.Node // of stored
+// readOrWarn returns the requests in a log. If the job cannot read them, it continues without them.
+func readOrWarn(ctx context.Context, env *Env, log request.Log) []request.Request {
+	if log == request.Clients && !env.Job.Outline.TakesRequests() {
+		return nil
+	}
+	all, err := log.Read(ctx, env.Store)
+	if err != nil && ctx.Err() == nil {
+		env.Log.Warn("could not look for new requests", "key", log.Key(env.Store.Paths), "error", err)
+	}
+	return all
 }
 
-func (findExpired) String() string { return "find expired input" }
+// maxAttempts is the number of processes that may die while they compile a request, before it is
+// refused.
+const maxAttempts = 3
 
-// verifyRebuild asks for Input.Rebuilds.
-type verifyRebuild struct {
-	input    *Input
-	manifest *pb.Manifest
+// attempts is the body of the object ATTEMPTS.
+type attempts struct {
+	Request string `json:"request"`
+	Count   int    `json:"count"`
 }
 
-func (verifyRebuild) String() string { return "verify the state that is kept" }
-
-// trySinks asks for Input.Sinks.
-type trySinks struct {
-	basis
-	into     *Input
-	graph    *planner.Graph
-	manifest *pb.Manifest
-	changed  map[string]bool // the new and changed sinks
-}
-
-func (trySinks) String() string { return "try the sinks" }
-
-// basis holds the inputs of the checks and actions of a start.
-type basis struct {
-	flags    Flags
-	input    *Input
-	run      string       // that the connectors are told of
-	replays  bool         // this process reopens the job for a replay of dead letters
-	resumed  *pb.Manifest // the manifest that the start continues; nil in a new run
-	stored   *plan.Plan   // the plan of resumed; it must not be modified
-	replaced *pb.Manifest // the manifest of the run that --fresh replaces; may be nil
-	edited   *plan.Plan   // the previous plan; nil unless the start changes the job
+// countAttempt records that a new process is about to compile the oldest pending request, and
+// returns the attempt to make. A statement that exhausts the memory or the stack ends the process
+// before it can commit a refusal, and would otherwise do so at every start.
+//
+// If the start fails, and the process thus has survived, the caller must call forget.
+func countAttempt(ctx context.Context, env *Env, a Attempt, last *pb.Manifest) (_ Attempt, forget func()) {
+	pending := request.Clients.Pending(a.ofClients, last)
+	if len(pending) == 0 {
+		return a, func() {}
+	}
+	bucket, key := env.Store.Bucket, env.Store.Paths.Attempts()
+	var earlier attempts
+	body, _, err := bucket.Get(ctx, key)
+	if err != nil || json.Unmarshal(body, &earlier) != nil || earlier.Request != pending[0].ID {
+		earlier = attempts{Request: pending[0].ID}
+	}
+	if err == nil || errors.Is(err, objstore.ErrNotFound) {
+		body, _ = json.Marshal(attempts{earlier.Request, earlier.Count + 1}) // a string and a number
+		err = bucket.Put(ctx, key, body)
+	}
+	if err != nil {
+		env.Log.Warn("could not count the attempt to apply a client's request", "error", err)
+	}
+	a.oneRequest = earlier.Count > 0 // a later request may have been the cause
+	if earlier.Count >= maxAttempts {
+		a = a.refusing(earlier.Request, refusalOf(sqlstate.OutOfMemory, fmt.Sprintf("%d processes have ended "+
+			"while they compiled this statement, perhaps because they ran out of memory", earlier.Count)))
+	}
+	return a, func() { _ = bucket.Delete(ctx, key) } // at worst, the request is refused
 }

@@ -21,9 +21,9 @@ import (
 
 // Resolve returns the plan that a start from last, which may be nil, would have without client views. It returns
 // a plan even with an error; see resolve.
-func Resolve(ctx context.Context, env *Env, flags Flags, last *pb.Manifest) (*plan.Plan, error) {
+func Resolve(ctx context.Context, env *Env, intent Intent, last *pb.Manifest) (*plan.Plan, error) {
 	facts := Facts{Outline: env.Job.Outline, Last: checkpoint.Head{Manifest: last}}
-	err := resolve(ctx, env, flags, &facts)
+	err := resolve(ctx, env, intent, &facts)
 	return facts.Resolved, err
 }
 
@@ -31,20 +31,20 @@ func Resolve(ctx context.Context, env *Env, flags Flags, last *pb.Manifest) (*pl
 // run that has progress continues from its stored plan, so only the sources that an edit has added are described.
 //
 // After an error, that is the outline. With a NoInputError, it includes the source without input.
-func resolve(ctx context.Context, env *Env, flags Flags, facts *Facts) error {
+func resolve(ctx context.Context, env *Env, intent Intent, facts *Facts) error {
 	last := facts.Last.Manifest
 	facts.Resolved = facts.Outline
-	failed, err := LeftOut(facts.Outline, flags, last, env.Clock.Now())
+	failed, err := LeftOut(facts.Outline, intent, last, env.Clock.Now())
 	outline := withoutResults(facts.Outline, failed)
 	if err != nil || !planner.IsDeferred(outline) {
 		return err
 	}
-	mirrors, err := planMirrors(ctx, env, flags, last)
+	mirrors, err := planMirrors(ctx, env, intent, last)
 	if err != nil {
 		return err
 	}
 	d := &describer{ctx: ctx, was: &plan.Plan{}, bytes: map[string]int64{}}
-	if hasProgress(last) && !flags.Fresh {
+	if hasProgress(last) && !intent.StartOver {
 		d.old, d.was = last, facts.Stored
 	}
 	if d.was == nil { // the caller has not decoded it
@@ -53,16 +53,16 @@ func resolve(ctx context.Context, env *Env, flags Flags, facts *Facts) error {
 		}
 	}
 	d.req = connectors.DescribeRequest{Env: env.ForConnectors(d.old.GetRun()), Starting: true, ColumnsOnly: true}
-	req := planner.Start{Earlier: d.was, Describe: d.describe, Resnapshot: flags.Resnapshot, Rebuild: flags.Rebuild,
-		SourceBytes: d.bytes, DisabledRules: flags.DisableRules, Mirrors: describeMirrors(mirrors)}
+	req := planner.Start{Earlier: d.was, Describe: d.describe, Resnapshot: intent.Resnapshot, Rebuild: intent.Rebuild,
+		SourceBytes: d.bytes, DisabledRules: intent.DisableRules, Mirrors: describeMirrors(mirrors)}
 	if d.old != nil {
-		req.Dropped = flags.droppedColumns()
+		req.Dropped = intent.droppedColumns(d.was)
 		req.Stored = edit.StoredTables(d.old, d.was)
 	}
-	p, unbound, err := d.compile(env, flags, outline, req)
+	p, unbound, err := d.compile(env, intent, outline, req)
 	if err == nil { // the use of JSON operators decides which types are inferred
 		if d.req.Schemaless, d.req.JSONMembers = planner.Schemaless(p); len(d.req.Schemaless)+len(d.req.JSONMembers) > 0 {
-			p, unbound, err = d.compile(env, flags, outline, req)
+			p, unbound, err = d.compile(env, intent, outline, req)
 		}
 	}
 	_, isFromClient := errors.AsType[planner.ClientErrors](err)
@@ -111,7 +111,7 @@ func explainRenames(job Job, d describer, mirrors []plan.Mirror, err error) erro
 				id, _ := recorded.IDOf(column.Name)
 				if id == f.ID && len(f.Path) == 1 && !known.Schema.HasField(f.Path[0]) {
 					err = fmt.Errorf("%w\nSource %q has renamed a column to %q, which the job still knows as %q: use "+
-						"that name", err, n.Name, f.Path[0], column.Name)
+						"that name", err, n.TableName(), f.Path[0], column.Name)
 				}
 			}
 		}

@@ -12,16 +12,16 @@ import (
 )
 
 // recordResults brings the records of the results in the first manifest up to date.
-func (a *attempt) recordResults() error {
+func (a *analysis) recordResults() error {
 	checkpoint.RecordResults(a.Manifest, a.Graph.Plan)
 	checkpoint.PlanSwaps(a.Manifest, a.Graph.Plan)
 	last := a.facts.Last.Manifest
 	unbound := a.unboundResults()
-	if !a.flags.continuesFailures(last) {
+	if !a.intent.continuesFailures(last) {
 		checkpoint.RecordFailures(a.Manifest, last, unbound)
 		return nil
 	}
-	failed, err := newFailures(a.facts.Outline, a.flags, last)
+	failed, err := newFailures(a.facts.Outline, a.intent, last)
 	if err != nil {
 		return err
 	}
@@ -54,7 +54,7 @@ func (a *attempt) recordResults() error {
 }
 
 // successorOf returns the view or sink of the plan that has the name of a failed one, or nil.
-func (a *attempt) successorOf(failed *pb.Result) *plan.Node {
+func (a *analysis) successorOf(failed *pb.Result) *plan.Node {
 	for _, r := range a.Manifest.Results {
 		if r.Name == failed.Name && r.Sink == failed.Sink {
 			return a.Graph.Plan.Node(r.Operator)
@@ -65,8 +65,8 @@ func (a *attempt) successorOf(failed *pb.Result) *plan.Node {
 
 // requireInputs refuses to build a failed result again as n, which may be nil, if input of its
 // earlier rows has vanished since the failure. Otherwise the build goes on to watch that input.
-func (a *attempt) requireInputs(failed *pb.Result, n *plan.Node) error {
-	if n == nil || a.flags.AllowStateLoss {
+func (a *analysis) requireInputs(failed *pb.Result, n *plan.Node) error {
+	if n == nil || a.intent.AllowStateLoss {
 		return nil
 	}
 	build := a.Manifest.Build

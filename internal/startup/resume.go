@@ -17,7 +17,7 @@ import (
 )
 
 // resume continues old, with the same graph or a changed one.
-func (a *attempt) resume(old *pb.Manifest) error {
+func (a *analysis) resume(old *pb.Manifest) error {
 	schemas, err := a.committedSchemas(old)
 	if err != nil {
 		return err
@@ -27,7 +27,7 @@ func (a *attempt) resume(old *pb.Manifest) error {
 	// After the end of input the graph can no longer change, but unpublished rows may still be
 	// redirected.
 	stillPublishing := old.Ended && old.FinishedUs == 0
-	redirected := bindErr == nil && stillPublishing && !a.flags.wasStandby() && !graph.Matches(old)
+	redirected := bindErr == nil && stillPublishing && !a.intent.wasStandby() && !graph.Matches(old)
 	if moved || redirected {
 		if old, err = relocateSinks(old, a.stored, a.Plan, graph, schemas); err != nil {
 			return err
@@ -51,14 +51,14 @@ func (a *attempt) resume(old *pb.Manifest) error {
 
 // committedSchemas returns the columns to which a resumed run is bound, since its state was built from them. A
 // source that is new or read again has its current columns.
-func (a *attempt) committedSchemas(old *pb.Manifest) (map[string]*arrow.Schema, error) {
+func (a *analysis) committedSchemas(old *pb.Manifest) (map[string]*arrow.Schema, error) {
 	committed, err := CommittedSchemas(old)
 	if err != nil {
 		return nil, err
 	}
 	schemas := a.input.described()
 	for name := range schemas {
-		if committed[name] != nil && !slices.Contains(a.flags.Resnapshot, name) {
+		if committed[name] != nil && !slices.Contains(a.intent.Resnapshot, name) {
 			schemas[name] = committed[name]
 		}
 	}
@@ -66,22 +66,22 @@ func (a *attempt) committedSchemas(old *pb.Manifest) (map[string]*arrow.Schema, 
 }
 
 // isWrittenAsBefore reports whether the program's graph is the one that the last start has merged.
-func (a *attempt) isWrittenAsBefore(graph *planner.Graph) bool {
+func (a *analysis) isWrittenAsBefore(graph *planner.Graph) bool {
 	return hasProgress(a.resumed) && a.stored.Written == graph.Fingerprint()
 }
 
 // needsEdit reports whether state must be built again even if the graph is the same.
-func (a *attempt) needsEdit(old *pb.Manifest) bool {
-	rereads := slices.ContainsFunc(a.input.Sources, func(s Source) bool { return a.flags.rereads(s.Node) })
+func (a *analysis) needsEdit(old *pb.Manifest) bool {
+	rereads := slices.ContainsFunc(a.input.Sources, func(s Source) bool { return a.intent.rereads(s.Node) })
 	return a.input.NewLookup || rereads || a.redeclared(old) || a.isDamaged()
 }
 
 // continueInput brings the sources of a resumed manifest up to date.
-func (a *attempt) continueInput() error {
+func (a *analysis) continueInput() error {
 	if err := a.compareSources(); err != nil {
 		return err
 	}
-	if !a.flags.wasStandby() { // at a failover, the sinks were just in use
+	if !a.intent.wasStandby() { // at a failover, the sinks were just in use
 		a.then(RecheckSinks)
 	}
 	a.recordOmittedColumns()
@@ -89,18 +89,18 @@ func (a *attempt) continueInput() error {
 	orderSplits(a.Manifest, a.Plan)
 	a.resnapshot()
 	a.repairRows()
-	RestoreIdleness(a.Manifest, a.Plan, a.flags.UntilIdle, a.facts.Now)
+	RestoreIdleness(a.Manifest, a.Plan, a.intent.UntilIdle, a.facts.Now)
 	a.then(DiscoverSplits)
 	return nil
 }
 
 // takeOver continues old with an unchanged graph, unless the run has finished. It returns an Invalid
 // error if the input or the partition count has changed.
-func (a *attempt) takeOver(old *pb.Manifest, graph *planner.Graph) (err error) {
+func (a *analysis) takeOver(old *pb.Manifest, graph *planner.Graph) (err error) {
 	// Collect all differences before returning an error, so that the user can fix them at once.
-	differs := a.flags.partitionMismatch(old)
+	differs := a.intent.partitionMismatch(old)
 	partitions := len(differs)
-	for _, src := range a.input.entries(a.flags) {
+	for _, src := range a.input.entries(a.intent) {
 		if was := checkpoint.SourceOf(old, src.Name); was != nil && !a.input.discovers(src.Name) {
 			d, _ := edit.Splits(was, src)
 			differs = append(differs, d...)
@@ -132,7 +132,7 @@ func (a *attempt) takeOver(old *pb.Manifest, graph *planner.Graph) (err error) {
 // finishedWithoutInput handles a finished job whose input is missing. If the job is unchanged, its
 // result is still valid. Otherwise the input path may be a typo, and the user must not mistake
 // the old result for a new one.
-func (a *attempt) finishedWithoutInput(old *pb.Manifest, missing error) error {
+func (a *analysis) finishedWithoutInput(old *pb.Manifest, missing error) error {
 	was := a.stored
 	differs := plan.Diff(was, a.Plan)
 	if schemas, err := CommittedSchemas(old); err == nil { // binding completes a plan, as with the key of a view
@@ -190,10 +190,10 @@ func relocateSinks(old *pb.Manifest, was, p *plan.Plan, graph *planner.Graph,
 	return checkpoint.Moved(old, encoded, graph.Fingerprint()), nil
 }
 
-// resnapshot positions each source in Flags.Resnapshot at a new table snapshot, with the table's
+// resnapshot positions each source that is read again at a new table snapshot, with the table's
 // current schema. The request is part of the manifest, so it survives a crash.
-func (a *attempt) resnapshot() {
-	for _, name := range a.flags.Resnapshot {
+func (a *analysis) resnapshot() {
+	for _, name := range a.intent.Resnapshot {
 		impl, ok := connectors.AsCapture(a.Plan.Node(name).Impl)
 		if !ok {
 			continue // the edit has rewound it
@@ -207,9 +207,9 @@ func (a *attempt) resnapshot() {
 		split.Position = string(connectors.DistrustRows(impl, connectors.Position(split.Position)))
 		if c := impl.Capabilities().Capture; c.ChangesOnly || c.InsertsOnly {
 			a.thenNotice("Source %q continues with its table as it is now. "+
-				"Changes missing from the log are skipped.", name)
+				"Changes missing from the log are skipped.", a.Plan.TableReadBy(name))
 		} else {
-			a.thenNotice("Taking a new snapshot of source %q.", name)
+			a.thenNotice("Taking a new snapshot of source %q.", a.Plan.TableReadBy(name))
 			a.Manifest.Copying = checkpoint.WithCopy(a.Manifest.Copying, name)
 		}
 	}

@@ -15,6 +15,10 @@ func orderSplits(manifest *pb.Manifest, p *plan.Plan) {
 	for _, src := range manifest.Sources {
 		checkpoint.NumberSplits(src)
 		n := p.Node(src.Name)
+		src.Table = ""
+		if table := n.TableName(); table != n.Name {
+			src.Table = table
+		}
 		twins := twinsOf(p, n)
 		// Twins that share a reader must agree on the order.
 		checkpoint.SetSequential(src, slices.ContainsFunc(twins, func(x *plan.Node) bool { return isSequential(p, x) }))

@@ -74,12 +74,12 @@ func (c *sinkChecker) inspect(ctx context.Context, p *plan.Plan, n *plan.Node, r
 // acceptsChange reports whether the flags let a sink continue with a destination that has changed.
 func (c *sinkChecker) acceptsChange(p *plan.Plan, n *plan.Node) bool {
 	switch {
-	case c.flags.Existing == AdoptExisting:
+	case c.intent.Existing == AdoptExisting:
 		return true
-	case c.flags.Existing == ReplaceExisting && connectors.OfSink(n.Impl).Truncates:
+	case c.intent.Existing == ReplaceExisting && connectors.OfSink(n.Impl).Truncates:
 		return checkpoint.ResultOf(c.resumed, n.Name).GetComplete()
 	}
-	return isUpsertSink(n) && c.flags.resnapshots(p, n) // all of its rows are written again
+	return isUpsertSink(n) && c.intent.resnapshots(p, n) // all of its rows are written again
 }
 
 // checkNotAhead fails if a destination has an output that the bucket does not know. The job would reuse

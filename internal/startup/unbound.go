@@ -21,7 +21,7 @@ import (
 
 // compile is planner.Compile, but continues without the stored statements of clients that have mistakes. It returns
 // the errors of these views by name. An index or a comment that no longer fits its view is dropped.
-func (d *describer) compile(env *Env, flags Flags, outline *plan.Plan, req planner.Start) (p *plan.Plan,
+func (d *describer) compile(env *Env, intent Intent, outline *plan.Plan, req planner.Start) (p *plan.Plan,
 	unbound map[string]string, err error) {
 	unbound = map[string]string{}
 	for {
@@ -35,7 +35,7 @@ func (d *describer) compile(env *Env, flags Flags, outline *plan.Plan, req plann
 		for _, m := range mistakes {
 			s := m.Statement
 			switch {
-			case flags.clients.hasApplied(s):
+			case intent.clients.hasApplied(s):
 				return nil, nil, err
 			case base.KindOf(d.failure) == base.Retry: // the view is fine, and the start waits for its source
 				return nil, nil, d.failure
@@ -52,8 +52,8 @@ func (d *describer) compile(env *Env, flags Flags, outline *plan.Plan, req plann
 }
 
 // unboundResults returns the records of the views that the start has found unbound.
-func (a *attempt) unboundResults() (failed []*pb.Result) {
-	last, stored := a.facts.Last.Manifest, a.flags.clients.stored
+func (a *analysis) unboundResults() (failed []*pb.Result) {
+	last, stored := a.facts.Last.Manifest, a.intent.clients.stored
 	for _, name := range slices.Sorted(maps.Keys(a.facts.Unbound)) {
 		r := checkpoint.RecordOfView(last, name)
 		switch {
@@ -79,7 +79,7 @@ func (a *attempt) unboundResults() (failed []*pb.Result) {
 }
 
 // explainUnbound adds the errors of the unbound views to the items of an edit.
-func (a *attempt) explainUnbound(items []edit.Item) []edit.Item {
+func (a *analysis) explainUnbound(items []edit.Item) []edit.Item {
 	items = slices.Clone(items)
 	for i, item := range items {
 		why, isUnbound := a.facts.Unbound[item.Name]
@@ -91,15 +91,15 @@ func (a *attempt) explainUnbound(items []edit.Item) []edit.Item {
 }
 
 // unboundNodes returns the operators that the unbound views have in the stored plan.
-func (a *attempt) unboundNodes() []*plan.Node {
+func (a *analysis) unboundNodes() []*plan.Node {
 	return a.storedViews(slices.Collect(maps.Keys(a.facts.Unbound)))
 }
 
-func (a *attempt) storedViews(names []string) (nodes []*plan.Node) {
+func (a *analysis) storedViews(names []string) (nodes []*plan.Node) {
 	if len(names) == 0 {
 		return nil
 	}
-	for _, n := range a.flags.clients.stored.Nodes {
+	for _, n := range a.intent.clients.stored.Nodes {
 		if n.View != nil && slices.Contains(names, n.View.Name) {
 			nodes = append(nodes, n)
 		}
@@ -110,9 +110,9 @@ func (a *attempt) storedViews(names []string) (nodes []*plan.Node) {
 // dispensableViews returns the operators of the client views whose removal the edit need not check:
 // an undone view has never served, and protectState decides on an unbound one. If a request makes a
 // view unbound, its client must accept any loss.
-func (a *attempt) dispensableViews() (operators []string) {
-	nodes := a.storedViews(a.flags.clients.undone)
-	if len(a.flags.clients.applied) == 0 {
+func (a *analysis) dispensableViews() (operators []string) {
+	nodes := a.storedViews(a.intent.clients.undone)
+	if len(a.intent.clients.applied) == 0 {
 		nodes = append(nodes, a.unboundNodes()...)
 	}
 	for _, n := range nodes {

@@ -9,6 +9,7 @@ import (
 	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/control/request"
 	"github.com/sabot-stream/sabot/internal/parser"
 	"github.com/sabot-stream/sabot/internal/plan"
 )
@@ -45,7 +46,10 @@ type Change struct {
 }
 
 // Apply returns the script after a request. It does no I/O, and binds no query. The error is a *plan.Refusal.
-func Apply(job Job, r Request) (Change, error) {
+func Apply(job Job, r request.Request) (Change, error) {
+	if refusal := request.Clients.Check(r); refusal != nil {
+		return Change{}, refusal
+	}
 	if len(r.Statements) > maxStatements {
 		return Change{}, refusal(sqlstate.LimitExceeded, 0, "a transaction can have at most %d statements", maxStatements)
 	}
@@ -102,7 +106,7 @@ type editor struct {
 	Stored   *plan.Plan
 	Manifest *pb.Manifest
 	Change
-	request Request
+	request request.Request
 	origin  plan.Client // of the current statement
 }
 

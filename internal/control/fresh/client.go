@@ -18,7 +18,7 @@ import (
 
 // Options modifies a sync.
 type Options struct {
-	// Edit makes the job look for the requests of clients.
+	// Edit makes the job look for new requests.
 	Edit bool
 	// MaxStaleness skips the sync if this client began a successful one within that time.
 	MaxStaleness time.Duration

@@ -13,7 +13,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/control/fresh"
 	"github.com/sabot-stream/sabot/internal/control/mirrors"
-	"github.com/sabot-stream/sabot/internal/control/repair"
+	"github.com/sabot-stream/sabot/internal/control/request"
 	"github.com/sabot-stream/sabot/internal/plan"
 )
 
@@ -62,13 +62,15 @@ func (j *Job) catchUp(ctx context.Context, t Table) error {
 	ctx, cancel := context.WithTimeoutCause(ctx, patience,
 		fmt.Errorf("the job has not caught up and published within %s", patience))
 	defer cancel()
-	request, err := repair.Read(ctx, j.Store)
+	requests, err := request.Owner.Read(ctx, j.Store)
 	if err != nil {
 		return err
 	}
 	var awaited *uint64 // the last output that may have those changes; nil until they are committed
 	manifest := t.manifest
-	isRepairing := func() bool { return request.IsPending(manifest) && request.HasOnlyRows() }
+	isRepairing := func() bool {
+		return slices.ContainsFunc(request.Owner.Pending(requests, manifest), request.Request.HasOnlyRows)
+	}
 	for wait := firstPoll; ; wait = min(2*wait, lastPoll) {
 		// A job that runs only on demand also needs the later calls to publish.
 		followsRepair := !isRepairing()
@@ -89,8 +91,8 @@ func (j *Job) catchUp(ctx context.Context, t Table) error {
 		if awaited != nil && (!hasOutputs || first > *awaited) {
 			return nil
 		}
-		if isRepairing() { // another request may have replaced it
-			if request, err = repair.Read(ctx, j.Store); err != nil {
+		if isRepairing() { // the owner may have withdrawn it
+			if requests, err = request.Owner.Read(ctx, j.Store); err != nil {
 				return err
 			}
 		}

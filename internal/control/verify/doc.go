@@ -23,5 +23,5 @@
 //   - Memory does not depend on the size of a table.
 //   - Values appear only in [Result.Differences], and keys also in requests for repairs. Neither is
 //     logged.
-//   - The package writes only the objects REPAIR and VERIFIED. The job alone changes a destination.
+//   - The package writes only the objects REQUESTS and VERIFIED. The job alone changes a destination.
 package verify

@@ -6,7 +6,8 @@ import (
 	"unicode/utf8"
 
 	"github.com/sabot-stream/sabot/arrow/types"
-	"github.com/sabot-stream/sabot/internal/control/repair"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/control/request"
 )
 
 // IsRepairable reports whether the result has differences that the job may remove. Reading a row
@@ -15,11 +16,19 @@ func (r Result) IsRepairable() bool { return r.Verdict == Different || r.Verdict
 
 // RequestRepair asks the job to read the rows that differ again. The results must be repairable.
 func (j *Job) RequestRepair(ctx context.Context, results ...Result) error {
-	var all []repair.Rows
+	var all []request.Rows
+	var run string
 	for _, r := range results {
-		all = append(all, repair.Rows{Source: r.table.Source, Key: r.table.Key, Keys: r.keys()})
+		run = r.table.manifest.Run
+		all = append(all, request.Rows{Source: r.table.Source, Key: r.table.Key, Keys: r.keys()})
 	}
-	return repair.AddRows(ctx, j.Store, all)
+	newest := func(ctx context.Context) (*pb.Manifest, error) {
+		manifest, _, err := j.Store.ReadBare(ctx)
+		return manifest, err
+	}
+	r := request.Request{Run: run, Action: request.Action{RepairRows: request.Normalize(all)}}
+	_, err := request.Owner.Submit(ctx, j.Store, newest, r)
+	return err
 }
 
 // keys returns the keys of the rows that differ, or nil if the table must be copied again.

@@ -12,6 +12,7 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/control/clientview"
+	"github.com/sabot-stream/sabot/internal/control/request"
 	"github.com/sabot-stream/sabot/internal/parser"
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/sql/binder"
@@ -24,7 +25,7 @@ import (
 // jobEdit holds the statements of one request.
 type jobEdit struct {
 	job        string
-	request    clientview.Request
+	request    request.Request
 	statements []Statement // for the positions of errors
 	needsJob   bool        // it is an error if the job does not answer
 }
@@ -35,7 +36,7 @@ func (e *jobEdit) with(job string, st Statement, zone, follows string) *jobEdit 
 	if e != nil {
 		*next = *e
 	}
-	text := clientview.Statement{Text: st.Tree.Pos().In(st.Source), Zone: zone, Follows: follows}
+	text := request.Statement{Text: st.Tree.Pos().In(st.Source), Zone: zone, Follows: follows}
 	next.request.Statements = append(slices.Clip(next.request.Statements), text)
 	next.statements = append(slices.Clip(next.statements), st)
 	return next

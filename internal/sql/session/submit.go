@@ -15,6 +15,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/base/clock"
 	"github.com/sabot-stream/sabot/internal/control/clientview"
 	"github.com/sabot-stream/sabot/internal/control/fresh"
+	"github.com/sabot-stream/sabot/internal/control/request"
 	"github.com/sabot-stream/sabot/internal/parser"
 	"github.com/sabot-stream/sabot/internal/plan"
 )
@@ -41,11 +42,11 @@ func (x *execution) try(ctx context.Context, job storedJob, e *jobEdit) (_ clien
 	if refusal == nil && len(change.Touched) > 0 {
 		return change, false, nil
 	}
-	requests, err := clientview.Read(ctx, x.storeOf(e.job))
+	requests, err := request.Clients.Read(ctx, x.storeOf(e.job))
 	if err != nil {
 		return change, false, x.requestsFailed(ctx, e.job, err)
 	}
-	if len(clientview.Pending(requests, job.manifest)) > 0 {
+	if len(request.Clients.Pending(requests, job.manifest)) > 0 {
 		return clientview.Change{Awaited: change.Awaited}, false, nil
 	}
 	return change, true, refusal
@@ -57,7 +58,7 @@ func (x *execution) requestsFailed(ctx context.Context, job string, err error) e
 	switch {
 	case ctx.Err() != nil:
 		return context.Cause(ctx)
-	case errors.Is(err, clientview.ErrFull):
+	case errors.Is(err, request.ErrFull):
 		return problem(sqlstate.LimitExceeded, "%v", err)
 	case x.access.isOwner():
 		return problem(sqlstate.SystemError, "%s: %v", what, err)
@@ -92,7 +93,7 @@ func (x *execution) submit(ctx context.Context, job storedJob, e *jobEdit) (clie
 			job, err := x.newestJob(ctx, e.job)
 			return job.manifest, err
 		}
-		if w.request, err = clientview.Submit(ctx, x.storeOf(e.job), newest, e.request); err != nil {
+		if w.request, err = request.Clients.Submit(ctx, x.storeOf(e.job), newest, e.request); err != nil {
 			return change, x.requestsFailed(ctx, e.job, err)
 		}
 	}
@@ -104,8 +105,8 @@ type editWaiter struct {
 	*execution
 	edit    *jobEdit
 	before  storedJob
-	change  clientview.Change  // as applied to before
-	request clientview.Request // zero if the statement only waits for the build of an equal one
+	change  clientview.Change // as applied to before
+	request request.Request   // zero if the statement only waits for the build of an equal one
 }
 
 // wait syncs the job, which wakes it and makes it read the request, and watches its manifest meanwhile.
@@ -164,15 +165,12 @@ func (w *editWaiter) wait(ctx context.Context) error {
 }
 
 func (w *editWaiter) isSettled(job storedJob) bool {
-	return job.manifest.Instance.GetLastRequest() >= w.request.Number
+	return request.Clients.IsSettled(job.manifest, w.request)
 }
 
 // refusal returns why the job has refused or undone the request, or nil.
 func (w *editWaiter) refusal(job storedJob) *plan.Refusal {
-	if outcome := job.plan.OutcomeOf(w.request.ID); outcome != nil {
-		return outcome.Refusal
-	}
-	return nil
+	return request.RefusalOf(request.Clients.OutcomeOf(job.manifest, w.request.ID))
 }
 
 // progress says what the statement is waiting for, or returns "".
@@ -206,9 +204,9 @@ func (w *editWaiter) awaited(job storedJob) []string {
 
 // conclude returns the result of a request that is settled, and whose builds have ended.
 func (w *editWaiter) conclude(job storedJob) error {
-	if w.request.ID != "" && job.plan.OutcomeOf(w.request.ID) == nil {
+	if w.request.ID != "" && request.Clients.OutcomeOf(job.manifest, w.request.ID) == nil {
 		return problem(sqlstate.CompletionUnknown, "job %s no longer knows whether the statement has taken effect, "+
-			"because it was restored or changed many times since: look at its views with \\dm", w.edit.job)
+			"because it has been changed many times since: look at its views with \\dm", w.edit.job)
 	}
 	if refusal := w.refusal(job); refusal != nil {
 		return w.edit.locate(refusal)

@@ -392,6 +392,7 @@ func (b *builder) splits(st *planner.Stage, l *sourceLane, heads map[int][]targe
 		}
 		in := &sourceInput{
 			name:         src.Spec.Name,
+			table:        src.Spec.TableName(),
 			index:        index,
 			positioned:   src.Positioned,
 			spec:         src.Spec.Source,

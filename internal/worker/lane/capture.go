@@ -56,7 +56,7 @@ func (l *sourceLane) openLogs() error {
 		req.MaxRows, req.Pace = pacerOf(c.splits).limits(l.request.MaxRows)
 		var err error
 		if c.reader, err = tables[0].Source.OpenLog(req); err != nil {
-			return fmt.Errorf("open the change log of source %q: %w", tables[0].Name, err)
+			return fmt.Errorf("open the change log of source %q: %w", c.splits[0].in.table, err)
 		}
 		// Reading any of the splits reads all, so it suffices that the reader wakes the last one.
 		for _, s := range c.splits {
@@ -122,7 +122,7 @@ func (s *activeSplit) attachChanges(chunk *connectors.Chunk, clock clock.Clock) 
 		s.markChanges(chunk, clock.Now())
 	}
 	if err := changecodec.Attach(chunk, changecodec.Layout{Gaps: in.normalized(), Versions: in.spec.Capture.Events}); err != nil {
-		return fmt.Errorf("source %q: %w", in.name, err)
+		return fmt.Errorf("source %q: %w", in.table, err)
 	}
 	return nil
 }
@@ -150,13 +150,16 @@ func opOf(columns []arrow.Array, row int) string {
 func (c *changeLog) advise(err error) error {
 	var names, sources []string
 	change, _ := errors.AsType[*connectors.ChangeError](err)
-	changed := "" // the source; the loop renames that of a mirror in change
+	changed := "" // the source; in change, the loop replaces it with its table
 	if change != nil {
 		changed = change.Source
 	}
 	for _, s := range c.splits {
-		name, m := s.in.name, s.in.mirror
-		sources = append(sources, name)
+		name, m := s.in.table, s.in.mirror
+		sources = append(sources, s.in.name)
+		if m == nil && changed == s.in.name {
+			change.Source = name
+		}
 		if m != nil { // --resnapshot takes it for all of its tables
 			name = m.Name
 		}
@@ -275,7 +278,7 @@ func (l *sourceLane) consumeChanges(s *activeSplit, chunk connectors.Chunk) erro
 		if s.in.parallel && !version.HasPosition() {
 			return base.WithKind(base.Invalid, fmt.Errorf("split %q of source %q has a truncate event without a log "+
 				"position, so its order relative to the other splits is unknown: read a topic that has one partition, "+
-				"or whose events keep their source field", s.id, s.in.name))
+				"or whose events keep their source field", s.id, s.in.table))
 		}
 		at := version.Append(nil)
 		truncations, isNew := s.in.truncations.With(at)

@@ -41,7 +41,7 @@ func (l *sourceLane) read(ctx context.Context, s *activeSplit) error {
 	}
 	for _, twin := range cohort[1:] {
 		if err := twin.follow(cohort[0]); err != nil {
-			return fmt.Errorf("close split %q of source %q: %w", twin.id, twin.in.name, err)
+			return fmt.Errorf("close split %q of source %q: %w", twin.id, twin.in.table, err)
 		}
 	}
 	hasRecords := recordsIn(chunk) > 0
@@ -78,7 +78,7 @@ func (l *sourceLane) nextChunk(ctx context.Context, s *activeSplit) (connectors.
 		return connectors.Chunk{}, io.EOF
 	case err != nil:
 		return connectors.Chunk{}, fmt.Errorf("read split %q of source %q after position %q: %w",
-			s.id, s.in.name, s.position, err)
+			s.id, s.in.table, s.position, err)
 	}
 	s.pacer().read(recordsIn(chunk))
 	return chunk, nil
@@ -212,7 +212,7 @@ func (l *sourceLane) lost(s *activeSplit, err error) error {
 	}
 	var gap *connectors.Lost
 	if !errors.As(err, &gap) {
-		return s.in.impl.Capabilities().Advise(err, s.in.name)
+		return s.in.impl.Capabilities().Advise(err, s.in.table)
 	}
 	// Another history has its own remedy. Skipping is none for a changelog, whose stored rows would stay.
 	canSkip := s.in.spec.SkipLost && !s.in.normalized()
@@ -305,7 +305,7 @@ func (l *sourceLane) process(s *activeSplit, rec arrow.RecordBatch, sel []int32,
 	norm, err := normalize(rec)
 	rec.Release()
 	if err != nil {
-		return fmt.Errorf("rows of source %q: %w", s.in.name, err)
+		return fmt.Errorf("rows of source %q: %w", s.in.table, err)
 	}
 	// Operators access columns by position and type, so a connector's mistake must be caught here.
 	if !norm.Schema().Equal(s.in.schema) &&
@@ -313,7 +313,7 @@ func (l *sourceLane) process(s *activeSplit, rec arrow.RecordBatch, sel []int32,
 		wide := norm // a reader may ignore field pruning
 		defer wide.Release()
 		if norm, err = batch.ProjectRecord(wide, s.in.schema); err != nil {
-			return fmt.Errorf("source %q returned columns %v, want %v: %w", s.in.name, wide.Schema(), s.in.schema, err)
+			return fmt.Errorf("source %q returned columns %v, want %v: %w", s.in.table, wide.Schema(), s.in.schema, err)
 		}
 	}
 	b := batch.FromRecord(norm)

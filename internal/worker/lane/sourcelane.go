@@ -75,7 +75,7 @@ func (l *sourceLane) run(ctx context.Context) (err error) {
 	defer func() {
 		for _, s := range l.splits {
 			if e := s.close(); e != nil && err == nil {
-				err = fmt.Errorf("close split %q of source %q: %w", s.id, s.in.name, e)
+				err = fmt.Errorf("close split %q of source %q: %w", s.id, s.in.table, e)
 			}
 		}
 		for _, c := range l.logs {

@@ -29,8 +29,9 @@ import (
 // sourceInput is one source as read by one lane.
 type sourceInput struct {
 	name         string
-	hidden       bool // readers see none of its results before it has caught up
-	index        int  // among the sources of the job
+	table        string // for messages; see plan.SourceSpec.Table
+	hidden       bool   // readers see none of its results before it has caught up
+	index        int    // among the sources of the job
 	spec         *plan.SourceSpec
 	impl         connectors.Source
 	schema       *arrow.Schema // of the columns that are read
@@ -106,7 +107,7 @@ func (in *sourceInput) setColumns(schema []byte) error {
 	}
 	all, err := schemacodec.Decode(schema)
 	if err != nil {
-		return fmt.Errorf("source %q: %w", in.name, err)
+		return fmt.Errorf("source %q: %w", in.table, err)
 	}
 	in.described, in.columns = all, make([]string, all.NumFields())
 	for i, f := range all.Fields() {
@@ -263,7 +264,7 @@ func (s *activeSplit) open(ctx context.Context, req connectors.OpenRequest, wake
 	req = s.in.request(req, s.split)
 	predicate, err := pushdown.Predicate(s.in.where, s.in.spec, s.in.schema, req.Now(), nil)
 	if err != nil {
-		return fmt.Errorf("open split %q of source %q: %w", s.id, s.in.name, err)
+		return fmt.Errorf("open split %q of source %q: %w", s.id, s.in.table, err)
 	}
 	req.Position, req.Predicate, req.Dictionaries = s.position, predicate, s.in.dictionaries
 	req.Excludes, req.TimeColumn = pushdown.Excludes(s.in.where, s.in.spec, s.in.schema), s.in.timeColumn()
@@ -273,7 +274,7 @@ func (s *activeSplit) open(ctx context.Context, req connectors.OpenRequest, wake
 	req.MaxRows, req.Pace = s.pacer().limits(req.MaxRows)
 	r, err := s.in.impl.Open(s.monitored(ctx), req)
 	if err != nil {
-		return fmt.Errorf("open split %q of source %q: %w", s.id, s.in.name, err)
+		return fmt.Errorf("open split %q of source %q: %w", s.id, s.in.table, err)
 	}
 	s.reader, s.stale = r, false
 	s.attach(r, wake)

@@ -94,7 +94,7 @@ func (s *script) step(name string, do func()) {
 	}
 	s.seen = len(calls)
 	// A start reads these objects while it reads the manifest, which may take several requests.
-	for _, read := range []string{"GET meters/REPAIR", "GET meters/BACKUP"} {
+	for _, read := range []string{"GET meters/REQUESTS", "GET meters/BACKUP"} {
 		if i := slices.Index(lines, read); i >= 0 {
 			lines = slices.Insert(slices.Delete(lines, i, i+1), 0, read)
 		}

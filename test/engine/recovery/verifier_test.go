@@ -141,8 +141,8 @@ func TestIdleJobVerifiesItsObjectsHourly(t *testing.T) {
 		time.Sleep(time.Minute)
 		from := len(j.bucket.Calls())
 		time.Sleep(time.Hour)
-		if lists, all := j.requests(from); lists != 1 || all != 1 {
-			t.Errorf("got the requests %v, want one listing", j.bucket.Calls()[from:])
+		if lists, all := j.requests(from); lists != 1 || all != 2 {
+			t.Errorf("got the requests %v, want one listing and one read of REQUESTS", j.bucket.Calls()[from:])
 		}
 		j.loseCopy()
 		time.Sleep(time.Hour)

@@ -16,7 +16,7 @@ import (
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/internal/base/clock"
-	"github.com/sabot-stream/sabot/internal/control/clientview"
+	"github.com/sabot-stream/sabot/internal/control/request"
 	"github.com/sabot-stream/sabot/internal/control/savepoint"
 	"github.com/sabot-stream/sabot/internal/sql/session"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
@@ -174,6 +174,16 @@ func TestDroppedViewOfAnotherJob(t *testing.T) {
 	s.await("the view fails", func() bool { return checkpoint.RecordOfView(s.manifest(), "v").Failure != nil })
 	s.order(4, "cy", 40)
 	c.want("table shop.total", "100")
+
+	// The view has read the table through a twin, which the job no longer has.
+	if cause := checkpoint.RecordOfView(s.manifest(), "v").Failure.Error; strings.Contains(cause, "hr-pay.2") {
+		t.Errorf("the error names the twin instead of its table: %s", cause)
+	}
+	runOther("pay")
+	s.repair(request.Request{Action: request.Action{Resnapshot: []string{"hr-pay"}}}, "The job has carried it out")
+	if failure := checkpoint.RecordOfView(s.manifest(), "v").Failure; failure != nil {
+		t.Errorf("the view is still set aside: %v", failure)
+	}
 }
 
 func TestCanceledStatementTakesEffect(t *testing.T) {
@@ -215,17 +225,17 @@ func TestRestoreRepeatsNoRequest(t *testing.T) {
 }
 
 // put writes requests straight to the job's object, as a hijacked server could.
-func (s *shop) put(requests ...clientview.Request) {
+func (s *shop) put(requests ...request.Request) {
 	body, _ := json.Marshal(requests)
 	if err := s.store.Bucket.Put(s.Context(), s.store.Paths.Requests(), body); err != nil {
 		s.Fatal(err)
 	}
 }
 
-func request(number int, texts ...string) clientview.Request {
-	r := clientview.Request{Number: uint64(number), ID: fmt.Sprint("r", number)}
+func statements(number int, texts ...string) request.Request {
+	r := request.Request{Number: uint64(number), ID: fmt.Sprint("r", number)}
 	for _, text := range texts {
-		r.Statements = append(r.Statements, clientview.Statement{Text: text})
+		r.Statements = append(r.Statements, request.Statement{Text: text})
 	}
 	return r
 }
@@ -239,7 +249,7 @@ func TestHostileRequests(t *testing.T) {
 	s.mustRunOnce()
 	file := s.write("private", `{"secret": "swordfish"}`)
 	const create = "create materialized view v as "
-	var requests []clientview.Request
+	var requests []request.Request
 	for _, text := range []string{
 		create + "select * from '" + file + "'",
 		create + "select * from '" + host.URL + "/a.csv'",
@@ -263,21 +273,20 @@ func TestHostileRequests(t *testing.T) {
 		"set dead_letters = '" + host.URL + "'",
 		"",
 	} {
-		requests = append(requests, request(len(requests)+1, text))
+		requests = append(requests, statements(len(requests)+1, text))
 	}
-	badZone := request(len(requests)+1, create+"select 1")
+	badZone := statements(len(requests)+1, create+"select 1")
 	badZone.Statements[0].Zone = "../../" + file
 	requests = append(requests, badZone)
 	refused := len(requests)
-	requests = append(requests, request(refused+1, create+"select '${HIDDEN}' as text from total"),
-		request(1<<62, "drop materialized view v"))
+	requests = append(requests, statements(refused+1, create+"select '${HIDDEN}' as text from total"),
+		statements(1<<62, "drop materialized view v"))
 	s.put(requests...)
 	s.order(4, "cy", 40)
 	s.mustRunOnce()
 
-	p := s.plan()
 	for _, r := range requests[:refused] {
-		if o := p.OutcomeOf(r.ID); o == nil || o.Refusal == nil {
+		if o := request.Clients.OutcomeOf(s.manifest(), r.ID); o.GetRefusal() == "" {
 			t.Errorf("%.100s: the outcome is %+v", r.Statements[0].Text, o)
 		}
 	}
@@ -300,20 +309,21 @@ func TestHostileRequests(t *testing.T) {
 func TestRequestThatKillsItsProcesses(t *testing.T) {
 	s := newShop(t, takesViews)
 	s.mustRunOnce()
-	s.put(request(1, big), request(2, "create materialized view v as select 1 as n"))
+	s.put(statements(1, big), statements(2, "create materialized view v as select 1 as n"))
 	err := s.store.Bucket.Put(t.Context(), s.store.Paths.Attempts(), []byte(`{"request": "r1", "count": 3}`))
 	if err != nil {
 		t.Fatal(err)
 	}
 	s.mustRunOnce()
-	if o := s.plan().OutcomeOf("r1"); o.Refusal == nil || checkpoint.RecordOfView(s.manifest(), "v") == nil {
+	o := request.Clients.OutcomeOf(s.manifest(), "r1")
+	if o.GetRefusal() == "" || checkpoint.RecordOfView(s.manifest(), "v") == nil {
 		t.Errorf("the outcome is %+v, and the views are %v", o, s.manifest().Results)
 	}
 }
 
 func TestRequestsOfADeletedJob(t *testing.T) {
 	s := newShop(t, takesViews)
-	s.put(request(1, big))
+	s.put(statements(1, big))
 	s.start()
 	c := s.connect()
 	c.do("create materialized view shop.v as select 1 as n")

@@ -12,8 +12,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/base/clock"
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/sql/backend"
 	"github.com/sabot-stream/sabot/internal/sql/session"
@@ -46,7 +48,7 @@ const (
 // newShop returns a job that has not been started. Its orders have 10, 20 and 30 cents.
 func newShop(t *testing.T, script string) *shop {
 	s := &shop{T: t, folder: t.TempDir(), script: script}
-	s.store = &checkpoint.Store{Bucket: mem.New(), Paths: checkpoint.NewPaths("shop")}
+	s.store = &checkpoint.Store{Bucket: mem.New(), Paths: checkpoint.NewPaths("shop"), Clock: clock.Real()}
 	s.db = session.Open(session.Options{Bucket: s.store.Bucket})
 	t.Cleanup(func() { s.db.Close() })
 	s.order(1, "ann", 10)
@@ -78,12 +80,16 @@ func (s *shop) write(table, line string) string {
 	return path + ".jsonl"
 }
 
-func (s *shop) run(ctx context.Context, change func(*run.Options)) error {
+func (s *shop) job() *sabot.Job {
 	text := fmt.Sprintf(`
 		create table orders (id int primary key, who text, cents int)
 		with (connector = 'file', url = '%[1]s/orders-*.jsonl', debezium = true, order = 'name', watch = '1h');
 		create table clicks (page text) with (connector = 'file', url = '%[1]s/clicks-*.jsonl', watch = '1h');
 		%s`, s.folder, s.script)
+	return sqljob.Parse(s.store.Paths.Job()+".sql", text, s.params)
+}
+
+func (s *shop) options(change func(*run.Options)) run.Options {
 	o := run.Options{Store: s.store.Bucket, Checkpoint: time.Hour, Lanes: 1, Partitions: 2, Notice: func(string) {},
 		Log: slog.New(slog.DiscardHandler)}
 	if os.Getenv("SABOT_TEST_LOG") != "" {
@@ -92,7 +98,11 @@ func (s *shop) run(ctx context.Context, change func(*run.Options)) error {
 	if change != nil {
 		change(&o)
 	}
-	_, err := run.Run(ctx, sqljob.Parse("shop.sql", text, s.params), o)
+	return o
+}
+
+func (s *shop) run(ctx context.Context, change func(*run.Options)) error {
+	_, err := run.Run(ctx, s.job(), s.options(change))
 	return err
 }
 

@@ -14,6 +14,7 @@ repair() {
 	follow
 	run shop.sql
 	expect sabot repair shop <<-'END'
-		No repair is pending. The last one has been carried out: --resnapshot users.
+		Carried out: --resnapshot users.
+		No repair is pending. Request one with --resnapshot or --fresh.
 	END
 }

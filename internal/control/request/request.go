@@ -1,0 +1,97 @@
+package request
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/dustin/go-humanize/english"
+)
+
+// Request asks a job to do something once.
+type Request struct {
+	Number uint64 `json:"number"`
+	ID     string `json:"id"` // random
+	// Run is the run that the owner has looked at. A consent to a loss does not extend to later runs.
+	Run string `json:"run,omitempty"`
+	Action
+
+	// AllowStateLoss and Existing mean the same as in run.Options. Without an action, they answer
+	// for a new script, so the request waits for the next process.
+	AllowStateLoss bool   `json:"allow_state_loss,omitempty"`
+	Existing       string `json:"existing_output,omitempty"`
+}
+
+// Action is what a request asks for. Its parts take effect together, in one commit.
+type Action struct {
+	Statements []Statement `json:"statements,omitempty"` // of a client; the other parts are the owner's
+
+	StartOver  bool     `json:"start_over,omitempty"`  // begin a new run with empty state
+	Resnapshot []string `json:"resnapshot,omitempty"`  // tables and mirrors to read again
+	Rebuild    []string `json:"rebuild,omitempty"`     // views and failed results to build again
+	RepairRows []Rows   `json:"repair_rows,omitempty"` // rows of mirrored tables to read again
+	Claim      bool     `json:"claim,omitempty"`       // take over the resources of another copy of the job
+	Forget     []string `json:"forget,omitempty"`      // unused resources to stop tracking
+}
+
+// Statement is the text of one statement, without a semicolon.
+type Statement struct {
+	Text    string `json:"text"`
+	Zone    string `json:"zone,omitempty"`    // as in plan.Client
+	Follows string `json:"follows,omitempty"` // likewise
+}
+
+// IsRepair reports whether the action has a part that only the owner may ask for.
+func (a Action) IsRepair() bool { return len(a.flags())+len(a.RepairRows) > 0 }
+
+// HasOnlyRows reports whether RepairRows is the only repair in the action.
+func (a Action) HasOnlyRows() bool { return len(a.RepairRows) > 0 && len(a.flags()) == 0 }
+
+func (a Action) flags() (flags []string) {
+	if a.StartOver {
+		flags = append(flags, "--fresh")
+	}
+	for _, table := range a.Resnapshot {
+		flags = append(flags, "--resnapshot "+table)
+	}
+	for _, view := range a.Rebuild {
+		flags = append(flags, "--rebuild "+view)
+	}
+	if a.Claim {
+		flags = append(flags, "--claim")
+	}
+	for _, name := range a.Forget {
+		flags = append(flags, "--forget "+name)
+	}
+	return flags
+}
+
+// HasOptions reports whether AllowStateLoss or Existing is set.
+func (r Request) HasOptions() bool { return r.AllowStateLoss || r.Existing != "" }
+
+// IsEmpty reports whether the request asks for nothing, as after Withdraw.
+func (r Request) IsEmpty() bool { return !r.IsRepair() && !r.HasOptions() && len(r.Statements) == 0 }
+
+// String describes a request of the owner, mostly as the flags of sabot repair.
+func (r Request) String() string {
+	parts := r.flags()
+	if r.Existing != "" {
+		parts = append(parts, "--existing-output="+r.Existing)
+	}
+	if r.AllowStateLoss {
+		parts = append(parts, "--allow-state-loss")
+	}
+	if len(r.RepairRows) > 0 {
+		parts = append(parts, describeRows(r.RepairRows))
+	}
+	return strings.Join(parts, " ")
+}
+
+func describeRows(all []Rows) string {
+	if len(all) > 1 {
+		return fmt.Sprintf("reading rows of %d mirrored tables again", len(all))
+	}
+	if keys := all[0].Keys; len(keys) > 0 {
+		return fmt.Sprintf("reading %s of %q again", english.Plural(len(keys), "row", ""), all[0].Source)
+	}
+	return fmt.Sprintf("copying %q again", all[0].Source)
+}

@@ -1,0 +1,252 @@
+package startup
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/control/request"
+	"github.com/sabot-stream/sabot/internal/plan"
+)
+
+// Attempt is everything but the flags that a start takes into account. If an attempt fails, After
+// returns the next one. The zero value is the plain first start of a process.
+type Attempt struct {
+	// Own is the action on the command line. Its author is present, so it is never refused: if it
+	// cannot be carried out, the start fails.
+	Own request.Action
+	// StandbyOf is the fingerprint of the committed graph when the process became a standby. It is
+	// empty if the process has not been one.
+	StandbyOf string
+	// Failed lists the errors with which results have ended the previous term.
+	Failed []*pb.Rejection
+
+	isLaterTerm  bool
+	failedBefore []*pb.Rejection // in the term before that
+
+	// ReadStart sets these fields.
+	ofOwner, ofClients []request.Request
+	unreadable         error // why the manifest is only good for starting over
+
+	retry      []string                 // see Intent.Retry
+	refusals   map[string]*plan.Refusal // of the statements of clients, by id
+	oneRequest bool                     // apply at most one of these, to find out which is to blame
+	blamed     []blamedRepair
+	findings   findings
+}
+
+// findings are the conclusions of earlier attempts about failed results. They depend on the repairs
+// and retries of those attempts, and are dropped along with them.
+type findings struct {
+	rejections []*pb.Rejection // replace Attempt.Failed, unless nil
+	futile     remedy          // this remedy and the earlier ones have not worked
+}
+
+// A remedy avoids setting failed results aside. They are tried in this order.
+type remedy int
+
+const (
+	noRemedy     remedy = iota
+	newSnapshots        // read the tables again that a migration has changed
+	undoRequests        // revert the statements whose views have failed in their first build
+)
+
+// NextTerm returns the first attempt of the start that follows a term. failed lists the errors that
+// have ended the term.
+func (a Attempt) NextTerm(failed []*pb.Rejection) Attempt {
+	return Attempt{Failed: failed, failedBefore: a.Failed, isLaterTerm: true}
+}
+
+// Begin starts the job from head, up to its first commit. The attempt and the head must stem from
+// ReadStart. Even with an error, Begin returns the last decision as far as it has come.
+func Begin(ctx context.Context, env *Env, flags Flags, a Attempt, head checkpoint.Head) (Decision, Start, error) {
+	survived := func() {}
+	if !a.isLaterTerm {
+		a, survived = countAttempt(ctx, env, a, head.Manifest)
+		a.retry = dueForRetry(Intent{Flags: flags, StandbyOf: a.StandbyOf}, head.Manifest, env.Clock.Now())
+	}
+	var start Start
+	d, err := search(ctx, env, flags, a, head, func(d Decision) (err error) {
+		start, err = Apply(ctx, env, d)
+		return err
+	})
+	if err != nil {
+		survived()
+		return d, start, err
+	}
+	if head.Manifest == nil {
+		request.Owner.Skip(start.Manifest.Instance, a.ofOwner)
+		request.Clients.Skip(start.Manifest.Instance, a.ofClients)
+	}
+	d.Intent.repairs.notice(env)
+	d.Intent.clients.noticeRefusals(env)
+	return d, start, nil
+}
+
+// decideOnly is like Begin, but ignores the requests in the bucket, and performs no actions.
+func decideOnly(ctx context.Context, env *Env, intent Intent, last *pb.Manifest) (Decision, error) {
+	a := Attempt{Own: intent.Action, StandbyOf: intent.StandbyOf}
+	return search(ctx, env, intent.Flags, a, checkpoint.Head{Manifest: last}, func(Decision) error { return nil })
+}
+
+// search makes attempts until one succeeds, or nothing is left to try.
+func search(ctx context.Context, env *Env, flags Flags, a Attempt, head checkpoint.Head,
+	apply func(Decision) error) (Decision, error) {
+	env.Identify(head.Manifest)
+	for {
+		d, err := try(ctx, env, flags, a, head, apply)
+		next, ok := a.After(err)
+		if !ok || ctx.Err() != nil {
+			return d, a.explain(err)
+		}
+		if len(next.retry) < len(a.retry) || next.findings.futile > a.findings.futile { // no outcome records these
+			env.Log.Warn("could not build the failed results again", "error", err)
+		}
+		a = next
+	}
+}
+
+// failure is the error of an attempt, with its intent and its remedy.
+type failure struct {
+	error
+	intent     Intent
+	remedy     remedy
+	wasDecided bool // an action of the decision has failed
+}
+
+func (f failure) Unwrap() error { return f.error }
+
+// try makes one attempt. Its error is a failure.
+func try(ctx context.Context, env *Env, flags Flags, a Attempt, head checkpoint.Head,
+	apply func(Decision) error) (Decision, error) {
+	last := head.Manifest
+	intent := a.intent(flags, last, env.Clock.Now())
+	d := Decision{Plan: env.Job.Outline, Intent: intent}
+	if a.unreadable != nil && !intent.StartOver {
+		return d, failure{error: a.unreadable, intent: intent}
+	}
+	var err error
+	if intent.clients, err = storedClients(env, intent, last); err != nil {
+		return d, failure{error: err, intent: intent}
+	}
+	intent, tried := a.withRemedy(intent, last)
+	intent = a.withStatements(intent, env.Job.Outline, last)
+	if d, err = prepare(ctx, env, intent, head); err != nil {
+		return d, failure{error: &ConnectorError{Err: err, First: last == nil}, intent: intent, remedy: tried}
+	}
+	if err := apply(d); err != nil {
+		return d, failure{error: err, intent: intent, wasDecided: true}
+	}
+	return d, nil
+}
+
+// intent combines the flags, the requests of the owner and the failures of the previous term.
+func (a Attempt) intent(flags Flags, last *pb.Manifest, now time.Time) Intent {
+	in := Intent{Flags: flags}
+	if a.isLaterTerm {
+		in = LaterIntent(flags)
+	}
+	in.Action = a.Own
+	in.StandbyOf = a.StandbyOf
+	in.Retry = a.retry
+	in = a.withRepairs(in, last)
+	in.ownerAcceptsLoss = flags.AllowStateLoss || in.AllowStateLoss
+	if !in.StartOver {
+		in.Rejections, in.rejectedAt = a.rejections(), now
+	}
+	return in
+}
+
+// LaterIntent returns the intent of a start between two terms of a process, without any request.
+// Nobody is there to accept a loss, so the start may drop only the state of mirrored tables and
+// failed results.
+func LaterIntent(flags Flags) Intent {
+	in := Intent{Flags: flags, isLaterTerm: true}
+	in.AllowStateLoss = false
+	in.Existing = ""
+	return in
+}
+
+func (a Attempt) rejections() []*pb.Rejection {
+	if a.findings.rejections != nil {
+		return a.findings.rejections
+	}
+	return a.Failed
+}
+
+// withRemedy adds the first remedy that may still work.
+func (a Attempt) withRemedy(in Intent, last *pb.Manifest) (Intent, remedy) {
+	if again, ok := in.withNewSnapshots(a.failedBefore); ok && a.findings.futile < newSnapshots {
+		return again, newSnapshots
+	}
+	if reverted, ok := in.clients.undoFailedBuilds(in, last); ok && a.findings.futile < undoRequests {
+		in.clients = reverted
+		return in, undoRequests
+	}
+	return in, noRemedy
+}
+
+// After returns the attempt that follows the error of this one, and reports whether there is any.
+// It does no I/O, and does not modify the receiver.
+//
+// Each step gives something up. If a request is not the cause of the error, the attempt without it
+// fails too. Nothing is committed then, so the request stays pending.
+func (a Attempt) After(err error) (Attempt, bool) {
+	f, ok := errors.AsType[failure](err)
+	_, isInterrupted := errors.AsType[interrupted](err)
+	if !ok || isInterrupted || base.KindOf(err) == base.Fenced {
+		return a, false
+	}
+	found, isRejected := errors.AsType[rejected](err)
+	repair, hasRepair := f.intent.repairs.suspect()
+	hasRepair = hasRepair && !a.Own.IsRepair()
+	switch {
+	case f.remedy == newSnapshots && base.KindOf(err) == base.Retry:
+		return a, false // An outage is no reason to set views aside.
+	case f.remedy == newSnapshots, f.remedy == undoRequests && !isRejected:
+		a.findings.futile = f.remedy
+	case isRejected:
+		a.findings = findings{rejections: found}
+	case f.intent.clients.applied != nil:
+		return a.blameStatements(f.intent.clients, err), true
+	case a.retry != nil && (hasRepair || !f.wasDecided):
+		a.retry = nil // Nobody has asked for these results, so they must not stop anything.
+		a.findings = findings{}
+	case hasRepair:
+		a.blamed = append(slices.Clip(a.blamed), blamedRepair{repair, f.error})
+		a.findings = findings{}
+	default:
+		return a, false
+	}
+	return a, true
+}
+
+// explain adds the earlier causes to the error of the last attempt. The error may be nil.
+func (a Attempt) explain(err error) error {
+	f, ok := errors.AsType[failure](err)
+	if !ok {
+		return err
+	}
+	if err = f.error; base.KindOf(err) == base.Fenced {
+		return err
+	}
+	_, isExplained := errors.AsType[explained](err)
+	lacksCause := len(f.intent.Rejections) > 0 && !isExplained && !f.wasDecided
+	if lacksCause && base.KindOf(err) == base.Invalid {
+		err = fmt.Errorf("%s\nThe job cannot continue without the results that this concerns: %w",
+			f.intent.Rejections[0].Error, err)
+	}
+	for _, b := range slices.Backward(a.blamed) {
+		if base.KindOf(b.err) == base.Retry { // After the outage, the repair may let the job start.
+			return b.err
+		}
+		err = fmt.Errorf("the requested repair (%s) has failed: %v\nIt stays pending, unless you withdraw it with "+
+			"sabot repair --cancel. The job cannot start without it either: %w", b.Request, b.err, err)
+	}
+	return err
+}
