@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strconv"
 	"strings"
 	"syscall"
@@ -40,6 +41,7 @@ type Setup struct {
 // An indented line is a command. A fenced block with a name after its language is a file to save. A
 // text block without a name is the output of the last command. The section's script must take any
 // other block. The test fails unless every step has been used, and some output has been compared.
+// It also fails if a command prints a warning that the section does not show.
 func (s Section) Run(t *testing.T, setup Setup) (dir string) {
 	t.Helper()
 	top, steps := t.TempDir(), t.TempDir()
@@ -74,9 +76,18 @@ func (s Section) Run(t *testing.T, setup Setup) (dir string) {
 	cmd.Env = append(cmd.Env, setup.Env...)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
-	if out, err := cmd.CombinedOutput(); err != nil {
+	out, err := cmd.CombinedOutput()
+	if err != nil {
 		diff, _ := os.ReadFile(filepath.Join(steps, "diff")) // missing if nothing was compared
 		t.Fatalf("%s:%d: %v\n%s\n%s", s.Page, s.Line, err, out, diff)
+	}
+	outputs, err := filepath.Glob(filepath.Join(steps, "*.out"))
+	must(t, err)
+	for _, name := range outputs {
+		out = append(out, readFile(t, name)...)
+	}
+	for _, warning := range s.hiddenWarnings(string(out)) {
+		t.Errorf("%s:%d: the example prints a warning that the page does not show:\n%s", s.Page, s.Line, warning)
 	}
 
 	done, err := strconv.Atoi(strings.TrimSpace(readFile(t, filepath.Join(steps, "done"))))
@@ -90,12 +101,29 @@ func (s Section) Run(t *testing.T, setup Setup) (dir string) {
 	return dir
 }
 
+// warningLine matches the warnings of a job, of the SQL shell and of the log.
+var warningLine = regexp.MustCompile(`(?m)^(?:(?i:warning):|.*\bWARN\b).*`)
+
+// hiddenWarnings returns the warnings in the output of a section that none of its steps shows.
+func (s Section) hiddenWarnings(output string) (hidden []string) {
+	var shown strings.Builder
+	for _, step := range s.Steps {
+		shown.WriteString(step.Text)
+	}
+	for _, warning := range warningLine.FindAllString(output, -1) {
+		if !strings.Contains(shown.String(), warning) {
+			hidden = append(hidden, warning)
+		}
+	}
+	return hidden
+}
+
 // shell returns the commands that perform the step.
 func (s Step) shell() string {
 	const text = `"$STEPS/$step.txt"`
 	switch {
 	case s.Language == "":
-		return fmt.Sprintf("{ %s} >\"$STEPS/last\"\n", s.Text)
+		return fmt.Sprintf("ln -sf $step.out \"$STEPS/last\"\n{ %s} >\"$STEPS/last\"\n", s.Text)
 	case s.Name != "":
 		return fmt.Sprintf("mkdir -p %s\ncp %s %s\n", filepath.Dir(s.Name), text, s.Name)
 	case s.Language == "text":
