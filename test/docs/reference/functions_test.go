@@ -35,7 +35,7 @@ func (s *source) functionsPage() string {
 	var b strings.Builder
 	b.WriteString(generated + "# Function index\n\nAll functions by name. " +
 		"The linked pages explain them, with examples.\n")
-	b.WriteString("\n## Scalar functions\n\nThey work in SQL, in job files and with `sabot.Call` in Go.\n" +
+	b.WriteString("\n## Scalar functions\n\nThey work in SQL, and with `sabot.Call` in Go.\n" +
 		"SQL adds [functions of the clock, and Flink's spellings](../write/sqlstreams.md).\n\n")
 	s.scalarTable(&b)
 	b.WriteString("\n## Aggregate functions\n\nSee [aggregates](../write/aggregates.md) and [SQL](sql.md).\n\n")
@@ -44,7 +44,7 @@ func (s *source) functionsPage() string {
 		"See [window functions](../write/aggregates.md#window-functions).\n\n")
 	bullets(&b, windows)
 	b.WriteString("\n## Set-returning functions\n\nIn [SQL](sql.md), they return rows " +
-		"in the select list or in `FROM`. A job file applies [`unnest`](jobfile.md#unnest) to a list instead.\n\n")
+		"in the select list or in `FROM`. In Go, apply `Stream.Unnest` to a list instead.\n\n")
 	bullets(&b, append(sets, "unnest", "regexp_matches"))
 	b.WriteString("\n## Time windows\n\nIn `FROM`, they [assign rows to windows](../write/sqlstreams.md).\n\n")
 	bullets(&b, s.keys(binder, "timeWindows"))
