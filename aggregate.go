@@ -298,7 +298,7 @@ func RegrSXY(y, x string) Agg { return Agg{Func: plan.RegrSXYAgg, Column: y, By:
 //	})
 //
 // Session windows require Merge, and changelog inputs require Remove. A type mismatch is an error
-// at job start. Custom aggregates are not available in job files.
+// at job start.
 func Custom[In, Acc, Out any](column string, agg Aggregator[In, Acc, Out]) (a Agg) {
 	f := &customAggregate[In, Acc, Out]{agg: agg}
 	a = Agg{Func: plan.CustomAgg, Column: column, Impl: f}

@@ -215,7 +215,7 @@ func (k *Keyed) asOf(how plan.JoinKind, name string, other *Keyed, opts []JoinOp
 		}
 		if s.Within.Before == 0 && s.Within.After > 0 {
 			j.problem(n.At, "the match of the as-of join %q is never later than its row: set the maximum age with "+
-				"Within (within: 1h in a job file)", n.Name)
+				"Within", n.Name)
 		}
 		s.Within.After = 0 // a match is never later
 	}
@@ -252,8 +252,8 @@ func (s *Stream) lookup(how plan.JoinKind, name string, table connectors.Table, 
 	options := n.Join
 	n.Join = nil
 	if options.Within != nil || options.Window != nil || options.Keep != 0 {
-		j.problem(n.At, "the lookup %q does not support time bounds: remove Within, Between, InWindow and KeepFor "+
-			"(within, window and keep in a job file)", n.Name)
+		j.problem(n.At, "the lookup %q does not support time bounds: remove Within, Between, InWindow and KeepFor",
+			n.Name)
 	}
 	if len(n.Lookup.On) == 0 {
 		j.problem(n.At, "%q needs a lookup key: add On(column, tableColumn)", n.Name)

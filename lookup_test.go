@@ -116,7 +116,7 @@ func TestLookupMistakes(t *testing.T) {
 	got := strings.Split(fmt.Sprint(err), "\n")
 	want := []string{
 		`"no-columns" needs a lookup key: add On(column, tableColumn)`,
-		`the lookup "no-table" does not support time bounds: remove Within, Between, InWindow and KeepFor (within, window and keep in a job file)`,
+		`the lookup "no-table" does not support time bounds: remove Within, Between, InWindow and KeepFor`,
 		`the table of "no-table" is nil`,
 		`On applies only to lookups: the join "j" takes its keys from KeyBy`,
 	}

@@ -108,7 +108,7 @@ func TestInvalidWindowFunctions(t *testing.T) {
 		"over: {rows: 1h}, aggregate: {x: count()}":                 "not a valid number of rows",
 		"over: {rows: 1 following}, aggregate: {x: count()}":        "cannot start at 1 following",
 		"over: {range: 5}, aggregate: {x: count()}":                 "take a duration",
-		"over: {by: kwh, lookahead: 1h}, aggregate: {x: lead(kwh)}": "remove lookahead",
+		"over: {by: kwh, lookahead: 1h}, aggregate: {x: lead(kwh)}": "remove Lookahead",
 	} {
 		if _, err := f.run(overReadings("r: {from: in, key_by: device, " + operator + "}")); !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("%s: got %v, want %q", operator, err, want)

@@ -41,7 +41,7 @@ func TestErrorsNameTheWayOut(t *testing.T) {
 	for _, c := range []struct{ operator, want string }{
 		{"event_time: at, window: {tumbling: 1d, time_zone: CET}, aggregate: {n: count()}", "Europe/Paris"},
 		{"event_time: {expr: s ->> 'at'}", "declare the column as timestamptz"},
-		{"select: {x: unnest(a)}", "unnest: {item: LIST}"},
+		{"select: {x: unnest(a)}", "Unnest in Go"},
 		{"aggregate: {x: middle() within group (order by s)}", `unknown aggregate "middle"`},
 	} {
 		if _, err := f.run(overJSON(c.operator)); !strings.Contains(fmt.Sprint(err), c.want) {

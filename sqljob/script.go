@@ -469,7 +469,7 @@ func settingValue(set *parser.Set) *option.Node {
 	return value
 }
 
-// configure applies the SET statements, which have the top-level keys of job files.
+// configure applies the SET statements.
 func (s *Script) configure(src *source, o *declared.Options, given *option.Node) {
 	for _, e := range given.Entries {
 		if e.Key.Text != "dead_letters" || src.fakes != nil { // a test collects them itself

@@ -50,7 +50,7 @@ type Materialized struct {
 	// Watermark is as of the job's last checkpoint.
 	Watermark Watermark
 	// Query is the view's SQL as it was written, with each ${NAME} unexpanded. It is empty if the view
-	// comes from Go or from a job file.
+	// comes from Go.
 	Query string
 	// StateWarnings describes the state that can grow forever, of the view itself and of the operators
 	// that compute it.

@@ -4,7 +4,7 @@ import "github.com/apache/arrow-go/v18/arrow"
 
 // Descriptor is an entry of the type table. Callers must not modify it.
 type Descriptor struct {
-	Name    string         // used in job files, casts and messages
+	Name    string         // used in options, casts and messages
 	Aliases []string       // accepted in place of Name, as is ArrowName(Type)
 	Type    arrow.DataType // for a type with parameters, the instance that Samples belong to
 	Layout  Layout         // also determines the key encoding; see package rowkey

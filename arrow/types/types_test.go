@@ -33,7 +33,7 @@ func allTypes() []arrow.DataType {
 	return all
 }
 
-// A job file can use every name that messages and plans print.
+// An option can use every name that messages and plans print.
 func TestNamed(t *testing.T) {
 	for _, d := range table {
 		for _, name := range append([]string{Name(d.Type), strings.ToUpper(ArrowName(d.Type)[:3]) + ArrowName(d.Type)[3:]}, d.Aliases...) {

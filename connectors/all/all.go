@@ -1,4 +1,4 @@
-// Package all lists every connector that comes with Sabot, for programs that run SQL or job files:
+// Package all lists every connector that comes with Sabot, for programs that run SQL:
 //
 //	job := sqljob.Parse("job.sql", script, nil, all.Connectors()...)
 //

@@ -16,7 +16,7 @@ import (
 )
 
 var errNoAvro = invalidf("this program does not include Avro files: set the field Avro of the Source or Sink to " +
-	"avro.Files{}, from the package formats/avro; for SQL and job files, pass file.Connector(avro.Files{})")
+	"avro.Files{}, from the package formats/avro; for SQL, pass file.Connector(avro.Files{})")
 
 // avroSchema returns the declared columns, or else the columns of the file.
 func (s Source) avroSchema(path string, in input) (*arrow.Schema, error) {

@@ -8,7 +8,7 @@ import (
 	"github.com/sabot-stream/sabot/formats"
 )
 
-// Connector declares the options of the file connector for job files. See Source.Avro for avro.
+// Connector declares the options of the file connector for SQL. See Source.Avro for avro.
 func Connector(avro formats.Container) option.Connector {
 	return option.Connector{
 		Name:     "file",
@@ -28,8 +28,8 @@ func (s Source) decode(v option.Value) connectors.Source {
 		// Reads change events, one file at a time. The job sees the table's current rows.
 		"debezium": &s.Debezium,
 		"key":      &s.Key,
-		// With `debezium`: the encodings of columns in JSON without schemas, such as {at: us,
-		// price: base64}.
+		// With `debezium`: the encodings of columns in JSON without schemas, such as
+		// `encodings.at = 'us', encodings.price = 'base64'`.
 		"encodings":  &s.Encodings,
 		"partitions": &s.Partitions,
 		// Adds the columns _file and _row. Declaring one of them adds it too.

@@ -5,7 +5,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors/option"
 )
 
-// Connector declares the options of the http connector for job files.
+// Connector declares the options of the http connector for SQL.
 func Connector() option.Connector {
 	return option.Connector{Name: "http", Source: decodeSource, Sink: decodeSink, Metadata: metadataColumns.Names(),
 		BatchID: IDColumn}

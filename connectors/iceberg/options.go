@@ -8,7 +8,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors/option"
 )
 
-// Connector declares the options of the iceberg connector for job files and SQL. The option catalog: glue
+// Connector declares the options of the iceberg connector for SQL. The option catalog = 'glue'
 // selects the given catalog.
 func Connector(glue Catalog) option.Connector {
 	return option.Connector{
@@ -67,7 +67,7 @@ func decodeSource(v option.Value, glue Catalog) connectors.Source {
 		"on_change": func(v option.Value) {
 			s.OnChange = map[string]ChangePolicy{"skip": Skip, "follow": Follow}[v.OneOf("fail", "skip", "follow")]
 		},
-		// With on_change: follow, the columns that identify a row; in SQL, the primary key.
+		// With `on_change = 'follow'`: the table's primary key.
 		"key": &s.Key,
 	})
 	if err := s.checkOptions(); err != nil {

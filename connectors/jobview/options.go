@@ -5,7 +5,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors/option"
 )
 
-// Connector declares the options of the view connector for job files and SQL.
+// Connector declares the options of the view connector for SQL.
 func Connector() option.Connector { return option.Connector{Name: "view", Source: decode} }
 
 func decode(v option.Value) connectors.Source {

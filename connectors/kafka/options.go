@@ -9,7 +9,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors/option"
 )
 
-// Connector declares the options of the kafka connector for job files.
+// Connector declares the options of the kafka connector for SQL.
 func Connector() option.Connector {
 	return option.Connector{Name: "kafka", Source: decodeSource, Sink: decodeSink, Metadata: metadataColumns.Names()}
 }
@@ -39,13 +39,13 @@ func decodeSource(v option.Value) connectors.Source {
 		// Decodes the record key: raw, binary, avro or protobuf for the column _key, or any format
 		// with `key`.
 		"key_format": &s.KeyFormat,
-		// With `debezium`: the encodings of columns in JSON without schemas, such as {at: us,
-		// price: base64}.
+		// With `debezium`: the encodings of columns in JSON without schemas, such as
+		// `encodings.at = 'us', encodings.price = 'base64'`.
 		"encodings": &s.Encodings,
 		"group":     &s.Group,
 		"discover":  &s.DiscoverEvery,
 		// Where a new run begins: earliest (the default), latest, an RFC 3339 time, or offsets by
-		// partition, such as {0: 1200, 1: 1180}.
+		// partition, such as `start."0" = 1200, start."1" = 1180`.
 		"start": func(v option.Value) { s.Start = decodeStart(v) },
 		// Whether a record without a value is a row of nulls, or is skipped.
 		"tombstones": func(v option.Value) { s.SkipTombstones = v.OneOf("rows", "skip") == "skip" },
@@ -136,7 +136,7 @@ func decodeSASL(v option.Value) *SASL {
 }
 
 func decodeStart(v option.Value) Start {
-	const byPartition = "offsets by partition, such as {0: 1200, 1: 1180}"
+	const byPartition = `offsets by partition, such as start."0" = 1200, start."1" = 1180`
 	if v.IsMapping() {
 		offsets := map[int32]int64{}
 		for key, value := range v.Entries() {

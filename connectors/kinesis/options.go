@@ -7,7 +7,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors/option"
 )
 
-// Connector declares the options of the kinesis connector for job files.
+// Connector declares the options of the kinesis connector for SQL.
 func Connector() option.Connector {
 	return option.Connector{Name: "kinesis", Source: decodeSource, Sink: decodeSink, Metadata: metadataColumns.Names()}
 }

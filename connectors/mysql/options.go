@@ -5,7 +5,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors/option"
 )
 
-// Connector declares the options of the mysql connector for job files.
+// Connector declares the options of the mysql connector for SQL.
 func Connector() option.Connector {
 	return option.Connector{Name: "mysql", Source: decodeSource, Database: decodeDatabase}
 }

@@ -1,7 +1,7 @@
-// Package option lets a connector declare its options once, for every front end.
+// Package option lets a connector declare its options for SQL.
 //
-// A front end converts its own syntax into a tree of [Node] values, and passes the tree to a
-// [Connector]. YAML maps onto the tree directly; in a SQL WITH clause, a dotted name such as
+// The SQL front end converts a WITH clause into a tree of [Node] values, and passes the tree to a
+// [Connector]. The dots in a name separate the levels of the tree, so a name such as
 // csv.comma is a path in it. The connector binds each option name to a field, as with package flag:
 //
 //	func decodeSink(v option.Value) option.Sink {

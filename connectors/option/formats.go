@@ -63,8 +63,8 @@ func (c Connector) WithFormats(more Formats) Connector {
 	return c
 }
 
-// Format decodes and validates a message format, such as json or {csv: {comma: ";"}}. It returns
-// nil after an error.
+// Format decodes and validates a message format, which is a name that may have options below it. It
+// returns nil after an error.
 func (v Value) Format() formats.Format {
 	names := slices.Sorted(maps.Keys(v.formats))
 	name, options := v.node.Text, &Node{Pos: v.node.Pos}

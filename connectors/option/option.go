@@ -50,7 +50,7 @@ const (
 // Node is an untyped option value, as the user wrote it.
 type Node struct {
 	Kind    Kind
-	Pos     string  // for errors, such as "job.yaml:12"
+	Pos     string  // passed to Decoder.Report with each error
 	Text    string  // Null, Scalar
 	Items   []*Node // List
 	Entries []Entry // Mapping, in source order
@@ -81,7 +81,7 @@ func (d *Decoder) Value(name string, n *Node) Value {
 //	*rune              one character
 //	*[]string          a list, or a single value
 //	**arrow.Schema     a mapping from column name to type name
-//	*formats.Format    a format name, or {name: options}
+//	*formats.Format    a format name, which may have nested options
 //	Fields             nested options
 //	func(Value)        custom decoding
 type Fields map[string]any

@@ -45,7 +45,7 @@ func (v Value) Has(key string) bool {
 	return slices.ContainsFunc(v.node.Entries, func(e Entry) bool { return e.Key.Text == key })
 }
 
-// Shorthand expands a scalar to {key: v}. Other values are returned unchanged.
+// Shorthand expands a scalar to a mapping with one key. Other values are returned unchanged.
 func (v Value) Shorthand(key string) Value {
 	if n := v.node; n.Kind == Scalar {
 		name := &Node{Kind: Scalar, Pos: n.Pos, Text: key}
@@ -58,7 +58,7 @@ func (v Value) Shorthand(key string) Value {
 func (v Value) Entries() iter.Seq2[Value, Value] {
 	return func(yield func(key, value Value) bool) {
 		if v.node.Kind != Mapping && v.node.Kind != Null {
-			v.Errorf("%s must be a mapping (key: value)", v.Name)
+			v.Errorf("%s must be a mapping: set each entry as %[1]s.NAME", v.Name)
 		}
 		seen := map[string]bool{}
 		for _, e := range v.node.Entries {

@@ -1,4 +1,4 @@
-// Package schemaformats lets SQL and job files name the message formats that have schemas: Avro,
+// Package schemaformats lets SQL name the message formats that have schemas: Avro,
 // Protobuf, and JSON with a schema registry.
 //
 //	script := sqljob.New(job, kafka.Connector().WithFormats(schemaformats.Formats()))

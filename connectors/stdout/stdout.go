@@ -46,7 +46,7 @@ func (s Sink) Write(_ context.Context, rows arrow.RecordBatch) error {
 	return err
 }
 
-// Connector declares the stdout connector for job files. It has no options.
+// Connector declares the stdout connector for SQL. It has no options.
 func Connector() option.Connector {
 	return option.Connector{Name: "stdout", Sink: func(option.Value) option.Sink {
 		return option.Sink{Immediate: Sink{}}

@@ -7,7 +7,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors/option"
 )
 
-// Connector declares the options of the tick connector for job files and SQL.
+// Connector declares the options of the tick connector for SQL.
 func Connector() option.Connector { return option.Connector{Name: "tick", Source: decode} }
 
 func decode(v option.Value) connectors.Source {

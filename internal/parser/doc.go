@@ -1,4 +1,4 @@
-// Package parser parses SQL statements, and expressions as they are written in job files:
+// Package parser parses SQL statements, and single expressions such as these:
 //
 //	delay > 15 and origin != 'ATL'
 //	case when delay > 60 then 'late' else 'on time' end

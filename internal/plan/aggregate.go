@@ -73,7 +73,7 @@ type Agg struct {
 	DerivedOrder bool `json:"derived_order,omitempty"`
 	N            int  `json:"n,omitempty"` // of lag, lead, nth_value and ntile
 
-	// Exact selects PostgreSQL's result types, as SQL and job files do: a sum of bigints, and a mean or a
+	// Exact selects PostgreSQL's result types, as SQL does: a sum of bigints, and a mean or a
 	// variance of exact numbers, are numeric, and a sum of reals is a real. Otherwise they are int64 or float64.
 	Exact bool `json:"exact,omitempty"`
 

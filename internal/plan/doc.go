@@ -1,5 +1,5 @@
 // Package plan describes a job as data: a graph of operators with their options and expressions.
-// Go programs, job files and SQL produce an outline, from which package planner builds the typed plan
+// Go programs and SQL produce an outline, from which package planner builds the typed plan
 // that the engine executes. A plan is stored with the state of its job, and a restarted job is compared
 // with it: Plan.Fingerprint decides whether they are the same, and Diff lists the differences.
 //

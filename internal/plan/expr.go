@@ -195,7 +195,7 @@ func (e Expr) Calls(function string) bool {
 	return e.Func == function || slices.ContainsFunc(e.Args, func(a Expr) bool { return a.Calls(function) })
 }
 
-// Call calls a scalar function by its name in job files, as in Call("lower", Col("city")).
+// Call calls a scalar function by its name in SQL, as in Call("lower", Col("city")).
 // docs/reference/expressions.md lists all functions.
 func Call(name string, args ...any) Expr {
 	e := Expr{Op: OpCall, Func: name}

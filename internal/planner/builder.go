@@ -13,7 +13,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/plan"
 )
 
-// Builder creates the typed nodes of a plan, from the sources down. SQL, Go and job files all use it. It is
+// Builder creates the typed nodes of a plan, from the sources down. SQL and Go both use it. It is
 // not safe for concurrent use.
 type Builder struct {
 	// Limit is checked before each node. It may be nil.

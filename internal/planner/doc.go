@@ -2,7 +2,7 @@
 //
 // A [Builder] creates all nodes, from the sources down. It resolves the names of each operator, and asks its
 // operator.Kind for the columns and traits of its result. SQL is lowered straight to a builder, in [Compile]. [Bind]
-// passes the operators that a Go program or a job file has written to one. These passes then run over the typed plan:
+// passes the operators that a Go program has written to one. These passes then run over the typed plan:
 //
 //  1. plaincopy.go  remove the state of the captured tables that are only copied
 //  2. columns.go    prune the columns and nested fields that nothing reads

@@ -111,7 +111,7 @@ func TestTTLWithoutEventTime(t *testing.T) {
 		return err
 	}
 	const want = `process "p": the TTL of "a" is measured in event time, but the stream has none: ` +
-		`name its column in the source (event_time: COLUMN, or EventTime in Go), ` +
+		`name its column in the source with EventTime, ` +
 		`or give the state the option TTLClock(ByProcessingTime)`
 	if err := build(sabot.TTL(time.Hour)); err == nil || !strings.Contains(err.Error(), want) {
 		t.Errorf("Bind's error is\n  %v\nwant\n  %s", err, want)
@@ -145,8 +145,8 @@ func TestBindErrorsAllAtOnce(t *testing.T) {
 		l3 + `: source "unknown": its columns are unknown`,
 		l4 + `: the filter of "end3": there is no column "usr" among ` + all + ` (did you mean "user"?)`,
 		l4 + `: the filter of "end3": there is no column "prise" among ` + all + ` (did you mean "price"?)`,
-		l5 + `: window "w": windows need an event time: name its column in the source (event_time: COLUMN, or EventTime in Go)`,
-		l6 + `: window "u": windows need an event time: name its column in the source (event_time: COLUMN, or EventTime in Go)`,
+		l5 + `: window "w": windows need an event time: name its column in the source with EventTime`,
+		l6 + `: window "u": windows need an event time: name its column in the source with EventTime`,
 		l7 + `: process "p": field Amuont of planner.typo needs column "amuont", but the columns are ` + all + ` (did you mean "amount"?)`,
 		l7 + `: process "p": field In of planner.nested has type []planner.nested, which cannot be a column: ` +
 			`the type is recursive or too deep; use json.RawMessage`,

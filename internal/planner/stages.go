@@ -48,8 +48,8 @@ func (g *Graph) divide() error {
 		if err != nil {
 			verb, remedy := "unites", "give each a sink of its own, or unite them before KeyBy"
 			if n.Spec.Join != nil {
-				verb, remedy = "joins", "the columns of both keys must have the same types, so convert one first, as in "+
-					"select: {id: cast(id, 'string')}"
+				verb, remedy = "joins", "the columns of both keys must have the same types, so convert one first "+
+					"with Cast"
 			}
 			bad = append(bad, fmt.Errorf("%s: %q %s %w: %s", n.Spec.At, n.Spec.Label(), verb, err, remedy))
 		}

@@ -121,7 +121,7 @@ func mistake(n *plan.Node, err error) error {
 func subject(n *plan.Node) string {
 	kind := n.Kind
 	if kind == plan.KindSinkNow {
-		kind = plan.KindSink // the name of this kind appears in no job file
+		kind = plan.KindSink // users know both kinds as sinks
 	}
 	switch {
 	case n.View != nil:

@@ -99,7 +99,7 @@ func (a *analysis) warnUnbounded(graph *planner.Graph) {
 		if n.Out.Delay == base.EndOfTime && unbounded[i] != "" {
 			if a.Plan.Script == nil {
 				a.thenNotice("Warning: the last row of each key waits in %q for the next row, and windows after it wait for "+
-					"the end of the input, but %s. To limit the wait, add lookahead: 1h to over (Lookahead in Go).",
+					"the end of the input, but %s. To limit the wait, give its frame a Lookahead.",
 					n.Spec.Name, unbounded[i])
 			} else { // SQL has no such limit, and puts no window after it
 				a.thenNotice("Warning: the last row of each key waits in %q for the next row, but %s. To get results that "+

@@ -73,7 +73,7 @@ func (o *userOperator) flow(nodes map[string][]int64) []int64 {
 	return []int64{in, nodes[o.result.Name][1]}
 }
 
-// kind describes the operator in the words of a job file.
+// kind describes the operator in words that users know.
 func (o *userOperator) kind() string {
 	switch {
 	case o.main.IsMirrorCatalog():

@@ -20,7 +20,7 @@ import (
 
 // Details is the reply of GET /v1/jobs/NAME/relations/ID.
 type Details struct {
-	SQL       string    `json:"sql"`     // without secrets; empty if it comes from Go or a job file
+	SQL       string    `json:"sql"`     // without secrets; empty if it comes from Go
 	Columns   []Column  `json:"columns"` // with their types in SQL
 	Operators []Node    `json:"operators"`
 	Latest    *SinkRows `json:"latest,omitempty"` // of a sink

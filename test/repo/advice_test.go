@@ -20,10 +20,10 @@ const (
 	remedyCases = "cmd/sabot/testdata/remedies/*.txt"
 	adviceList  = "test/repo/testdata/advice.txt"
 
-	// notInSQL is the heading in adviceList of the messages that may be spelled for job files or Go.
-	notInSQL = "only job files or Go can cause these"
+	// notInSQL is the heading in adviceList of the messages that may be spelled for Go.
+	notInSQL = "only Go can cause these"
 	// sqlFirst is the heading of the messages that any job can cause, and that give each spelling.
-	sqlFirst = "SQL comes first, followed by the spelling for job files or Go"
+	sqlFirst = "SQL comes first, followed by the spelling for Go"
 	// notAdvice is the heading of the strings that only resemble advice.
 	notAdvice = "not advice"
 )
@@ -49,9 +49,10 @@ var (
 	assignedOption = regexp.MustCompile(`\b(?i:add|as in|set|setting|with)(?: the option)? ([a-z_.]+) = (?:true|false|'|%)`)
 	optionRow      = regexp.MustCompile("(?m)^\\| `([a-z_.]+)` \\|")
 	commandHeading = regexp.MustCompile(`(?m)^### sabot ([a-z-]+)`)
-	// otherSpelling matches the syntax of job files, and references to them or to the Go builder.
-	otherSpelling = regexp.MustCompile(`\b[iI]n Go[),;.]|\bin Go$|in a job file|\{[a-z_]+: |\bby: \[|` +
-		`\b[a-z_]{2,}: (?:(?:true|false|skip|follow|\d+[smh])\b|\[)`)
+	// otherSpelling matches references to the Go builder.
+	otherSpelling = regexp.MustCompile(`\b[iI]n Go[),;.]|\bin Go$`)
+	// yamlSpelling matches options as they are written in YAML, which only tests use.
+	yamlSpelling = regexp.MustCompile(`\{\w+: |\b[a-z_]{2,}: (?:(?:true|false|skip|follow|\d+[smh])\b|\[)`)
 
 	// belowSQL matches the files whose messages are about the arguments of Go functions, or about storage.
 	belowSQL = regexp.MustCompile(`^(?:\w+\.go$|(?:arrow/structs|connectors/(?:callback|channel|datagen)|` +
@@ -114,6 +115,9 @@ func TestMessagesAreSpelledForSQL(t *testing.T) {
 		isExempt := slices.ContainsFunc(exempt, func(phrase string) bool { return strings.Contains(m.text, phrase) })
 		if found := cmp.Or(otherSpelling.FindString(own), goSpelling(m, identifiers)); found != "" && !isExempt {
 			t.Errorf("%s: %q is not SQL. If SQL cannot cause the message, list it in %s", m.at, found, adviceList)
+		}
+		if found := yamlSpelling.FindString(own); found != "" {
+			t.Errorf("%s: %q is neither SQL nor Go", m.at, found)
 		}
 		if shown := redact(m.text); shown != m.text {
 			t.Errorf("%s: the user would see the message as %q", m.at, shown)

@@ -42,7 +42,7 @@ type token struct {
 	refresh, expires time.Time // wall clock, because the monotonic clock may stop in a frozen function
 }
 
-// Options returns the destinations of the client's options in a job file.
+// Options returns the destinations of the client's options in SQL.
 func (c *Client) Options() map[string]any {
 	return map[string]any{
 		"token_url": &c.TokenURL,

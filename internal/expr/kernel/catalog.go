@@ -168,6 +168,6 @@ var functionHints = map[string]string{
 	"sum":   aggregateInstead,
 }
 
-const unnestInstead = "unnest(a) in SQL, the option unnest: {item: LIST} in a job file, or Unnest in Go"
+const unnestInstead = "unnest(a) in SQL, or Unnest in Go"
 
 const aggregateInstead = "an aggregate, because expressions see one row at a time"

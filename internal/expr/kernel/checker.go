@@ -16,7 +16,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/plan"
 )
 
-// Checker type-checks expressions for SQL, job files and Go.
+// Checker type-checks expressions for SQL and Go.
 //
 // It keeps one typed tree for all expressions that it has seen, in which equal subexpressions are
 // the same node (hash consing). Each node is checked once, bottom-up, so a caller that builds an

@@ -9,7 +9,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/plan"
 )
 
-// functions is the catalog of aggregates and window functions, for SQL, job files and Go. Package over
+// functions is the catalog of aggregates and window functions, for SQL and Go. Package over
 // computes the window functions.
 var functions = map[plan.AggFunc]function{
 	plan.CountAgg: {takes: optionalValue, result: anyTo(types.Int64), build: newCount, distinct: true},

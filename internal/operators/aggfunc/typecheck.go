@@ -46,7 +46,7 @@ func CheckUniqueNames(fields []arrow.Field) error {
 func aggregateType(a plan.Agg, in operator.RowType) (arrow.DataType, error) {
 	if a.Func.IsRanking() || a.Func.IsNavigation() {
 		return nil, fmt.Errorf("%s is a window function, which returns a value for each row: "+
-			"compute it in an operator with over: {}, or with Over in Go", a.Func)
+			"compute it with Over", a.Func)
 	}
 	// Check the filter first, because a row count has no column and returns early.
 	if a.Filter != nil {

@@ -22,7 +22,7 @@ func (SinkKind) Bind(_ *plan.Node, in []operator.RowType) (operator.RowType, err
 	}
 	if in[0].Changelog {
 		return out, fmt.Errorf("the result %q changes while rows arrive, and this sink is append-only: write its "+
-			"changes with Changes (changes: true), or the rows at the end of the input with Final (final: true), or "+
+			"changes with Changes, or the rows at the end of the input with Final, or "+
 			"use a table or a compacted topic with a key", in[0].From)
 	}
 	return out, nil

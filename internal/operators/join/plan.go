@@ -171,8 +171,8 @@ func (j *joinPlan) bound() error {
 	s := j.spec
 	for i, in := range j.names.in {
 		if in.Changelog && (s.Window != nil || s.Keep > 0) {
-			return fmt.Errorf("rows of %q can be updated or deleted at any time, but window and keep discard old rows: "+
-				"use within (Within in Go), which keeps all rows of such an input, or remove the option", s.Names[i])
+			return fmt.Errorf("rows of %q can be updated or deleted at any time, but InWindow and KeepFor discard "+
+				"old rows: use Within, which keeps all rows of such an input, or remove the option", s.Names[i])
 		}
 	}
 	after, before := s.Keep, s.Keep
@@ -180,8 +180,8 @@ func (j *joinPlan) bound() error {
 		after, before = s.Within.After, s.Within.Before
 	}
 	if longest := max(after, before); s.Keep > 0 && s.Keep < longest {
-		return fmt.Errorf("within matches rows that are %s apart, but keep drops them after %s: remove keep (KeepFor in Go), "+
-			"or narrow within", longest, s.Keep)
+		return fmt.Errorf("rows match if they are up to %s apart, but KeepFor drops them after %s: remove KeepFor, "+
+			"or narrow Within", longest, s.Keep)
 	}
 	j.bounded = s.Within != nil || s.Keep > 0
 	j.reach = [2]base.Time{base.Time(after.Microseconds()), base.Time(before.Microseconds())}

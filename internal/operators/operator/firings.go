@@ -43,6 +43,6 @@ func (p Firings) CheckDoubleCounting(reads []string) error {
 		return nil
 	}
 	return fmt.Errorf("after a late row, %q fires a window again, and this operator would count both: "+
-		"raise max_delay at the source instead of the lateness, or keep the latest result of each window first, "+
-		"by an operator with window_start in its key_by and top: {n: 1, by: [pane desc]}", p.Window)
+		"raise MaxDelay at the source instead of the lateness, or keep the latest result of each window first, "+
+		`with window_start in a KeyBy, and Top(name, 1, Desc("pane"))`, p.Window)
 }

@@ -17,7 +17,7 @@ import (
 )
 
 // EventTimeHint completes errors about a missing event time.
-const EventTimeHint = "name its column in the source (event_time: COLUMN, or EventTime in Go)"
+const EventTimeHint = "name its column in the source with EventTime"
 
 // RowType describes the rows that an operator produces, and which of its input columns it needs.
 type RowType struct {

@@ -104,7 +104,7 @@ func (w *window) rangeType() (arrow.DataType, error) {
 		return f.Type, err
 	case !w.in.Timed:
 		return nil, errors.New("a range needs an event time or a sort column, but there is neither: " +
-			"add by: [COLUMN], or use a row count")
+			"sort the frame with By, or use a row count")
 	}
 	return types.TimestampTZ, nil
 }

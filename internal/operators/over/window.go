@@ -78,8 +78,8 @@ func newWindow(spec *plan.OverSpec, in operator.RowType) (*window, error) {
 		return nil, errors.New("only append-only rows have an order of arrival, and only for frames that end")
 	}
 	if spec.Lookahead > 0 && !w.streams() {
-		return nil, errors.New("lookahead needs append-only output in event time, but this operator emits a " +
-			"changelog, which does not wait for later rows: remove lookahead")
+		return nil, errors.New("a lookahead needs append-only output in event time, but this operator emits a " +
+			"changelog, which does not wait for later rows: remove Lookahead")
 	}
 	return w, nil
 }

@@ -62,7 +62,7 @@ func (TopKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, erro
 	ordersByTime := spec.Latest || (spec.By == nil && strategyOf(spec, rows) != keepFirstStrategy)
 	if !rows.Timed && ordersByTime {
 		errs = append(errs, errors.New("the first or latest row depends on the event time, but the input has none: "+
-			operator.EventTimeHint+", or choose the order, as in top: {n: 1, by: [COLUMN desc]}"))
+			operator.EventTimeHint+", or choose the order with Asc or Desc in a Top"))
 	}
 	if spec.Within > 0 {
 		if err := rows.AppendOnly(); err != nil {

@@ -181,7 +181,7 @@ func (k *block) call(c *parser.Call) (e plan.Expr, ok bool) {
 		return k.typeNameOf(c.Args[0]), true
 	case c.Name == "grouping":
 		return k.groupingCall(c), true
-	case c.Name == "regexp_matches" && !k.clause.sets: // in a condition, it is the predicate of job files
+	case c.Name == "regexp_matches" && !k.clause.sets: // in a condition, it is the kernel's predicate
 		return e, false
 	case k.returnsSet(c.Name):
 		return k.setCall(c), true

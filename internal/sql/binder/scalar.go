@@ -14,7 +14,7 @@ import (
 )
 
 // finish applies to a lowered node what only a query has: the clock, the session time zone and the
-// default collation. It refuses the extensions of job files whose mistaken use would go unnoticed in SQL.
+// default collation. It refuses the kernel's extensions whose mistaken use would go unnoticed in SQL.
 func (b *Binder) finish(tree parser.Expr, e plan.Expr) plan.Expr {
 	if o, ok := tree.(*parser.Operation); ok && o.Op == "slice" && o.Args[1] == nil && b.mayStartAtZero(e.Args[0]) {
 		e = e.Args[0].Slice(0, e.Args[2]) // the lowering has put 1 for the omitted bound

@@ -20,7 +20,7 @@ import (
 )
 
 // ConnectorsOf returns the connectors that SQL can name in a program that has passed the given ones.
-// Unlike a job file, SQL can also name the generator of the Nexmark benchmark.
+// They include the generator of the Nexmark benchmark.
 func ConnectorsOf(given []option.Connector) frontend.Connectors {
 	return frontend.WithBuiltIn(append(frontend.WithBuiltIn(given), nexmark.Connector()))
 }
@@ -135,7 +135,7 @@ func take(n *option.Node, key string) *option.Node {
 }
 
 // connector removes the name of the connector from a mapping. The options are either beside
-// connector = 'name', or below the name as in a job file.
+// connector = 'name', or below the name, as in file.url.
 func (o *Options) connector(n *option.Node, writes bool) (c option.Connector) {
 	var names []string
 	name := take(n, "connector")

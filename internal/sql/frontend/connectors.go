@@ -11,7 +11,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors/tick"
 )
 
-// Connectors lists the connectors that a job file or SQL can name.
+// Connectors lists the connectors that SQL can name.
 type Connectors []option.Connector
 
 // WithBuiltIn returns the connectors that a program has passed, followed by those that need no

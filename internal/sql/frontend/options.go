@@ -1,4 +1,4 @@
-// Package frontend has what job files and SQL share: the connectors that they can name, and the
+// Package frontend lists the connectors that SQL can name, and decodes the
 // options that every source or sink accepts.
 package frontend
 

@@ -31,7 +31,7 @@ export function draw({ address, feed, redraw }) {
   if (!catalog.data) return null;
   const { views } = catalog.data;
   if (!Object.keys(views).length && !catalog.data.editable) {
-    return notice("No views", "Add one to the job with CREATE MATERIALIZED VIEW, views: in a job file, or View in Go.");
+    return notice("No views", "Add one to the job with CREATE MATERIALIZED VIEW, or with View in Go.");
   }
   return h(
     "div",
