@@ -14,7 +14,7 @@ import (
 	"github.com/sabot-stream/sabot/formats/avro"
 	"github.com/sabot-stream/sabot/internal/sql/frontend"
 	"github.com/sabot-stream/sabot/internal/sql/session"
-	"github.com/sabot-stream/sabot/jobfile"
+	"github.com/sabot-stream/sabot/internal/testutil/yamljob"
 	"github.com/sabot-stream/sabot/objstore/mem"
 	"github.com/sabot-stream/sabot/run"
 	"github.com/sabot-stream/sabot/sqljob"
@@ -65,11 +65,11 @@ func TestMissingConnectorsAndFormats(t *testing.T) {
 			[]option.Connector{plain}, []option.Connector{extended}, "schemaformats.Formats"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			_, err := jobfile.Parse(c.file, []byte(c.text), nil, c.before...).Plan()
+			_, err := yamljob.Parse(c.file, []byte(c.text), nil, c.before...).Plan()
 			if !strings.Contains(fmt.Sprint(err), c.wantInComplaint) {
 				t.Errorf("got the error %v, want one with %q", err, c.wantInComplaint)
 			}
-			if _, err := jobfile.Parse(c.file, []byte(c.text), nil, c.remedy...).Plan(); err != nil {
+			if _, err := yamljob.Parse(c.file, []byte(c.text), nil, c.remedy...).Plan(); err != nil {
 				t.Errorf("after the remedy: %v", err)
 			}
 		})

@@ -28,7 +28,7 @@ import (
 	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
 	"github.com/sabot-stream/sabot/internal/testutil/mototest"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
-	"github.com/sabot-stream/sabot/jobfile"
+	"github.com/sabot-stream/sabot/internal/testutil/yamljob"
 	"github.com/sabot-stream/sabot/objstore/file"
 	"github.com/sabot-stream/sabot/run"
 )
@@ -36,7 +36,7 @@ import (
 // TestMain runs a job instead of the tests if this is a process of conntest.ChaosJob.
 func TestMain(m *testing.M) {
 	if name := os.Getenv(conntest.JobVariable); name != "" {
-		run.Main(func(struct{}) *sabot.Job { return jobfile.Load(name+".sql", nil, nil) })
+		run.Main(func(struct{}) *sabot.Job { return yamljob.Load(name+".sql", nil, nil) })
 	}
 	os.Exit(m.Run())
 }

@@ -18,7 +18,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/planner"
 	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
-	"github.com/sabot-stream/sabot/jobfile"
+	"github.com/sabot-stream/sabot/internal/testutil/yamljob"
 )
 
 // Connectors that panic at any I/O.
@@ -129,7 +129,7 @@ func (j *job) compile(program string) (*planner.Graph, edit.Facts) {
 	if strings.HasPrefix(program, "job:") {
 		file = "job.yaml"
 	}
-	p, err := jobfile.Parse(file, []byte(program), nil, inert).Plan()
+	p, err := yamljob.Parse(file, []byte(program), nil, inert).Plan()
 	j.check(err)
 	earlier := &plan.Plan{}
 	if j.manifest != nil {

@@ -30,7 +30,7 @@ const (
 
 var (
 	// withoutMessages matches the files whose strings no user of SQL gets as a message.
-	withoutMessages = regexp.MustCompile(`_test\.go$|^(bench|deploy|docs|examples|jobfile|localstack|sabottest|test|` +
+	withoutMessages = regexp.MustCompile(`_test\.go$|^(bench|deploy|docs|examples|localstack|sabottest|test|` +
 		`connectors/conntest|objstore/storetest|internal/(sim|testutil|sql/(pgcatalog|slt))|lambda/(package|bootstrap))/`)
 	// statement matches the SQL that the product itself runs.
 	statement = regexp.MustCompile(`^\s*(?:(?:select|insert into|delete from|with|create (?:schema|temporary)|` +

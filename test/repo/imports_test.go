@@ -29,7 +29,7 @@ var layers = []struct {
 	{"operators", []string{"internal/operators", "internal/planner", "internal/edit"}},
 	{"runtime", []string{"internal/coord", "internal/control", "internal/web", "internal/worker", "internal/startup",
 		"internal/node", "view"}},
-	{"front ends", []string{"", "jobfile", "run", "connectors/", "sqljob", "internal/sql", "internal/cli"}},
+	{"front ends", []string{"", "run", "connectors/", "sqljob", "internal/sql", "internal/cli"}},
 	{"programs", []string{"cmd", "lambda", "examples", "sabottest", "bench", "localstack", "terraform", "test",
 		"internal/testutil", "connectors/conntest", "connectors/all",
 		"internal/base/nosubstrait"}}, // It changes a library for the whole process.

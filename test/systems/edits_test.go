@@ -26,7 +26,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/testutil/runtest"
 	"github.com/sabot-stream/sabot/internal/testutil/servertest"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
-	"github.com/sabot-stream/sabot/jobfile"
+	"github.com/sabot-stream/sabot/internal/testutil/yamljob"
 	"github.com/sabot-stream/sabot/objstore/mem"
 	"github.com/sabot-stream/sabot/run"
 	"github.com/sabot-stream/sabot/view"
@@ -315,7 +315,7 @@ func (c *editTrial) deploy(mode string) {
 	c.recordEarlierAnswers()
 	c.Job = func() *sabot.Job {
 		params := map[string]string{"PGURL": c.db.URL}
-		return jobfile.Parse("meters."+c.language.name, []byte(text), params, all.Connectors()...)
+		return yamljob.Parse("meters."+c.language.name, []byte(text), params, all.Connectors()...)
 	}
 	c.term = c.Manifest().GetTerm()
 	c.start()

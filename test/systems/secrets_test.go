@@ -9,7 +9,7 @@ import (
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/connectors/all"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
-	"github.com/sabot-stream/sabot/jobfile"
+	"github.com/sabot-stream/sabot/internal/testutil/yamljob"
 	"github.com/sabot-stream/sabot/objstore/bucketurl"
 	"github.com/sabot-stream/sabot/run"
 	"github.com/sabot-stream/sabot/view"
@@ -42,7 +42,7 @@ func TestCommandsShowNoExpandedVariable(t *testing.T) {
 			args := append(strings.Fields("job "+command), "--bucket", filepath.Join(dir, "bucket"))
 			var stdout, stderr strings.Builder
 			run.Command(t.Context(), args, &stdout, &stderr, func(struct{}) *sabot.Job {
-				return jobfile.Parse(name, []byte(text), nil, all.Connectors()...)
+				return yamljob.Parse(name, []byte(text), nil, all.Connectors()...)
 			})
 			out.WriteString(stdout.String() + stderr.String())
 		}

@@ -23,7 +23,7 @@ import (
 
 	"github.com/sabot-stream/sabot/bench/harness/process"
 	"github.com/sabot-stream/sabot/bench/harness/report"
-	"github.com/sabot-stream/sabot/jobfile"
+	"github.com/sabot-stream/sabot/internal/testutil/yamljob"
 	"github.com/sabot-stream/sabot/run"
 )
 
@@ -107,7 +107,7 @@ func RunMeasured(ctx context.Context, arg string, w io.Writer) error {
 	runtime.GOMAXPROCS(1)
 	out := filepath.Join(r.Dir, "out")
 	err := process.Profiled(r.Profile, func() error {
-		j := jobfile.Parse("nested.yaml", []byte(job), map[string]string{"in": r.Input, "out": out})
+		j := yamljob.Parse("nested.yaml", []byte(job), map[string]string{"in": r.Input, "out": out})
 		_, err := run.Run(ctx, j, run.Options{Bucket: filepath.Join(r.Dir, "bucket"), FailOnBadRecord: true})
 		return err
 	})

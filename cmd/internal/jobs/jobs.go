@@ -9,7 +9,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors/all"
 	"github.com/sabot-stream/sabot/examples"
 	_ "github.com/sabot-stream/sabot/internal/base/nosubstrait" // for a fast start
-	"github.com/sabot-stream/sabot/jobfile"
+	"github.com/sabot-stream/sabot/internal/testutil/yamljob"
 	"github.com/sabot-stream/sabot/lambda"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/azure"
@@ -52,9 +52,9 @@ func (f Flags) Build() *sabot.Job {
 	case f.JobFile != "" && f.Example != "":
 		return invalidJob(errors.New("--job-file and --example both select a job: use one of them"))
 	case f.JobFile != "":
-		return jobfile.Load(f.JobFile, f.Param, Buckets(), all.Connectors()...)
+		return yamljob.Load(f.JobFile, f.Param, Buckets(), all.Connectors()...)
 	case f.Example == "flights":
-		return jobfile.Parse("flights.yaml", examples.Flights, f.Param)
+		return yamljob.Parse("flights.yaml", examples.Flights, f.Param)
 	case f.Example != "":
 		return invalidJob(fmt.Errorf("unknown example %q: the only one is flights", f.Example))
 	}

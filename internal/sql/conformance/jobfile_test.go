@@ -16,8 +16,8 @@ import (
 	"github.com/sabot-stream/sabot/internal/sql/algebra"
 	"github.com/sabot-stream/sabot/internal/sql/backend"
 	"github.com/sabot-stream/sabot/internal/sql/session"
+	"github.com/sabot-stream/sabot/internal/testutil/yamljob"
 	"github.com/sabot-stream/sabot/internal/worker/inline"
-	"github.com/sabot-stream/sabot/jobfile"
 )
 
 // scalarSelect is a query that one operator of a job file can express.
@@ -126,7 +126,7 @@ func (p *replayer) runAsJob(query string) (_ outcome, isScalar bool) {
 
 // runJobFile runs a job with another source and another sink.
 func runJobFile(ctx context.Context, text []byte, input *backend.Result, sink *answerSink) error {
-	job, err := jobfile.Parse("job.yaml", text, nil).Plan()
+	job, err := yamljob.Parse("job.yaml", text, nil).Plan()
 	if err != nil {
 		return err
 	}

@@ -13,7 +13,7 @@ import (
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/connectors/option"
-	"github.com/sabot-stream/sabot/jobfile"
+	"github.com/sabot-stream/sabot/internal/testutil/yamljob"
 	"github.com/sabot-stream/sabot/run"
 )
 
@@ -68,7 +68,7 @@ func (j *CSVJob) Add(source string, rows ...string) {
 }
 
 func (j *CSVJob) job(struct{}) *sabot.Job {
-	return jobfile.Parse("job.yaml", fmt.Appendf(nil, "job: j\nsources:\n  %s\noperators:\n  %s\n"+
+	return yamljob.Parse("job.yaml", fmt.Appendf(nil, "job: j\nsources:\n  %s\noperators:\n  %s\n"+
 		"sinks: {out: {from: r, file: {url: %s/out, format: csv, changes: true}}}\n",
 		strings.Join(j.Sources, "\n  "), strings.Join(j.Operators, "\n  "), j.Dir), nil, j.Connectors...)
 }

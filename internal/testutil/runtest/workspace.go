@@ -12,7 +12,7 @@ import (
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/connectors/option"
-	"github.com/sabot-stream/sabot/jobfile"
+	"github.com/sabot-stream/sabot/internal/testutil/yamljob"
 	"github.com/sabot-stream/sabot/run"
 )
 
@@ -57,7 +57,7 @@ func (w *Workspace) Job() *sabot.Job {
 	if strings.HasPrefix(w.Text, "create ") {
 		name = "j.sql"
 	}
-	return jobfile.Parse(name, []byte(strings.ReplaceAll(w.Text, "DIR", w.Dir)), nil, w.Connectors...)
+	return yamljob.Parse(name, []byte(strings.ReplaceAll(w.Text, "DIR", w.Dir)), nil, w.Connectors...)
 }
 
 // Expect runs a command, and checks its exit code and that its output has the given phrases.

@@ -20,7 +20,7 @@ var integrationOnly = []string{
 	"internal/base/nosubstrait", "objstore/azure", "objstore/gcs", "run/tracing",
 
 	// Job files, the test tools for users, and queries from outside a job.
-	"jobfile", "sabottest", "sqljob/jobtest", "internal/sql/server", "test/sql/queries",
+	"internal/testutil/yamljob", "sabottest", "sqljob/jobtest", "internal/sql/server", "test/sql/queries",
 
 	// The rules for the repository, which run beside lint.
 	"test/repo",

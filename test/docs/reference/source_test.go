@@ -73,7 +73,7 @@ func load(t *testing.T) *source {
 		comments: map[token.Position]string{},
 	}
 	loaded, err := packages.Load(&packages.Config{Mode: packages.LoadSyntax, Dir: "../../..", Fset: s.fset},
-		"./connectors/...", "./formats/...", "./internal/base/oauth", "./internal/sql/frontend", "./jobfile",
+		"./connectors/...", "./formats/...", "./internal/base/oauth", "./internal/sql/frontend", "./internal/testutil/yamljob",
 		"./internal/expr/kernel", "./internal/sql/binder")
 	if err != nil || packages.PrintErrors(loaded) > 0 {
 		t.Fatalf("load the source code: %v", err)

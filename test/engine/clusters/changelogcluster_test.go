@@ -19,7 +19,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors/callback"
 	"github.com/sabot-stream/sabot/internal/testutil/fault"
 	"github.com/sabot-stream/sabot/internal/testutil/runtest"
-	"github.com/sabot-stream/sabot/jobfile"
+	"github.com/sabot-stream/sabot/internal/testutil/yamljob"
 )
 
 // A job whose retractions pass a second shuffle uses all workers, and survives the loss of one.
@@ -107,7 +107,7 @@ sinks: {out: {from: r, file: {url: %[1]s/out, format: jsonl, final: true}}}
 		os.WriteFile(dir+"/job.yaml", []byte(text), 0o600)); err != nil {
 		t.Fatal(err)
 	}
-	c := runtest.NewCluster(t, func() *sabot.Job { return jobfile.Load(dir+"/job.yaml", nil, nil) })
+	c := runtest.NewCluster(t, func() *sabot.Job { return yamljob.Load(dir+"/job.yaml", nil, nil) })
 	bucket := fault.Wrap(c.Bucket, nil)
 	c.Bucket, c.Opt.Memory, c.Opt.Rate = bucket, 256<<10, 0
 	if err := undisturbed(c, 3); err != nil {

@@ -19,8 +19,8 @@ import (
 	"github.com/sabot-stream/sabot/internal/node"
 	"github.com/sabot-stream/sabot/internal/testutil/runtest"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
+	"github.com/sabot-stream/sabot/internal/testutil/yamljob"
 	"github.com/sabot-stream/sabot/internal/worker"
-	"github.com/sabot-stream/sabot/jobfile"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/mem"
 	"github.com/sabot-stream/sabot/run"
@@ -88,7 +88,7 @@ func (j spillJob) open(t *testing.T) (job func() *sabot.Job, result func() strin
 sources: {s: {file: {url: "%[1]s/in.csv"}, event_time: {column: at, unit: ms, max_delay: 5s, ordered: true}}}
 operators: {%s}
 sinks: {out: {from: r, file: {url: "%[1]s/out", format: csv%[3]s}}}`, dir, j.operators, j.sink)
-	return func() *sabot.Job { return jobfile.Parse("job.yaml", []byte(text), nil) }, func() string {
+	return func() *sabot.Job { return yamljob.Parse("job.yaml", []byte(text), nil) }, func() string {
 		paths, _ := filepath.Glob(filepath.Join(dir, "out", "*.csv")) // the pattern is valid
 		rows, sum, table := int64(0), int64(0), crc64.MakeTable(crc64.ECMA)
 		for _, path := range paths {

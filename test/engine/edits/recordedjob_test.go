@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/jobfile"
+	"github.com/sabot-stream/sabot/internal/testutil/yamljob"
 	"github.com/sabot-stream/sabot/objstore/mem"
 	"github.com/sabot-stream/sabot/run"
 )
@@ -81,7 +81,7 @@ func (j *recordedJob) start(text string, options run.Options) error {
 		content = "job: shop\n" + content
 	}
 	options.Notice = func(text string) { j.t.Logf("%s: %s: notice: %s", j.position, j.language, text) }
-	job := jobfile.Parse("shop."+j.language, []byte(content), nil, j.keyed.connector())
+	job := yamljob.Parse("shop."+j.language, []byte(content), nil, j.keyed.connector())
 	_, err := run.Run(j.t.Context(), job, options)
 	if err == nil {
 		j.deployed = text

@@ -19,7 +19,7 @@ import (
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/checkpoint"
-	"github.com/sabot-stream/sabot/jobfile"
+	"github.com/sabot-stream/sabot/internal/testutil/yamljob"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/mem"
 	"github.com/sabot-stream/sabot/run"
@@ -75,7 +75,7 @@ func gzipped(text string) string {
 }
 
 func (f *inputFolder) job() *sabot.Job {
-	return jobfile.Parse("job.yaml", fmt.Appendf(nil, `job: meters
+	return yamljob.Parse("job.yaml", fmt.Appendf(nil, `job: meters
 sources: {in: {%s}}
 operators: {counts: {from: in, key_by: [id], aggregate: {n: count()}}}
 sinks: {out: {from: counts, file: {url: %q, format: jsonl, changes: true}}}`,
@@ -232,7 +232,7 @@ func TestFolderIsReadInOrder(t *testing.T) {
 	for day, rows := range []int{30_000, 1, 9000, 1} {
 		f.put(fmt.Sprintf("%d.csv", day), "day\n"+strings.Repeat(fmt.Sprintln(day), rows))
 	}
-	job := jobfile.Parse("job.yaml", fmt.Appendf(nil, "job: j\nsources: {in: {file: {url: %q, watch: 1s, order: name}}}\n"+
+	job := yamljob.Parse("job.yaml", fmt.Appendf(nil, "job: j\nsources: {in: {file: {url: %q, watch: 1s, order: name}}}\n"+
 		"sinks: {out: {from: in, file: {url: %q, format: jsonl}}}", f.path(""), f.dir+"/out"), nil)
 	_, err := run.Run(t.Context(), job, run.Options{Store: f.bucket, Lanes: 3, UntilIdle: true})
 	f.must(err)

@@ -13,7 +13,7 @@ import (
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/internal/planner"
 	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
-	"github.com/sabot-stream/sabot/jobfile"
+	"github.com/sabot-stream/sabot/internal/testutil/yamljob"
 )
 
 var events = arrow.NewSchema([]arrow.Field{
@@ -56,7 +56,7 @@ func runCommand(t *testing.T, d *datadriven.TestData) string {
 			yaml, schemas[name] = yaml+"  "+name+": "+header[name]+"\n", columns
 		}
 	}
-	p, err := jobfile.Parse("job.yaml", []byte(yaml+d.Input), nil).Plan()
+	p, err := yamljob.Parse("job.yaml", []byte(yaml+d.Input), nil).Plan()
 	if err != nil {
 		d.Fatalf(t, "%v", err)
 	}

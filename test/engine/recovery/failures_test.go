@@ -20,9 +20,9 @@ import (
 	"github.com/sabot-stream/sabot/internal/control/health"
 	"github.com/sabot-stream/sabot/internal/storage/deadletter"
 	"github.com/sabot-stream/sabot/internal/testutil/runtest"
+	"github.com/sabot-stream/sabot/internal/testutil/yamljob"
 	"github.com/sabot-stream/sabot/internal/web"
 	"github.com/sabot-stream/sabot/internal/worker"
-	"github.com/sabot-stream/sabot/jobfile"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/mem"
 	"github.com/sabot-stream/sabot/run"
@@ -217,9 +217,9 @@ func TestFewBadRecordsAreAProblem(t *testing.T) {
 
 func TestJobFileWithoutNameStoresNoFailure(t *testing.T) {
 	for _, job := range []*sabot.Job{
-		jobfile.Load(filepath.Join(t.TempDir(), "missing.yaml"), nil, nil),
-		jobfile.Parse("job.yaml", []byte("job: ["), nil),
-		jobfile.Parse("job.yaml", []byte("sources: {}"), nil),
+		yamljob.Load(filepath.Join(t.TempDir(), "missing.yaml"), nil, nil),
+		yamljob.Parse("job.yaml", []byte("job: ["), nil),
+		yamljob.Parse("job.yaml", []byte("sources: {}"), nil),
 	} {
 		for _, as := range []string{"", "named"} {
 			bucket := mem.New()

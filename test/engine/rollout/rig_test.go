@@ -16,7 +16,7 @@ import (
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/connectors/postgres"
-	"github.com/sabot-stream/sabot/jobfile"
+	"github.com/sabot-stream/sabot/internal/testutil/yamljob"
 	"github.com/sabot-stream/sabot/run"
 )
 
@@ -68,7 +68,7 @@ func (r *rig) startWith(f func(context.Context, *sabot.Job, run.Options) (run.Re
 	o run.Options) (run.Result, error) {
 	o.Bucket, o.Lanes, r.notices = r.dir+"/bucket", 3, ""
 	o.Notice = func(text string) { r.notices += text + "\n" }
-	job := jobfile.Parse("job.yaml", []byte(strings.ReplaceAll(r.text, "DIR", r.dir)), nil, postgres.Connector())
+	job := yamljob.Parse("job.yaml", []byte(strings.ReplaceAll(r.text, "DIR", r.dir)), nil, postgres.Connector())
 	return f(r.Context(), job, o)
 }
 

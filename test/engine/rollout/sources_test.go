@@ -8,7 +8,7 @@ import (
 	"testing"
 
 	"github.com/sabot-stream/sabot/connectors/postgres"
-	"github.com/sabot-stream/sabot/jobfile"
+	"github.com/sabot-stream/sabot/internal/testutil/yamljob"
 	"github.com/sabot-stream/sabot/run"
 )
 
@@ -17,7 +17,7 @@ func (r *rig) parquet(csv string) {
 	dir := r.TempDir()
 	r.must(os.WriteFile(dir+"/rows.csv", []byte(csv), 0o644))
 	text := fmt.Sprintf("job: c\nsources: {in: {file: %s/rows.csv}}\nsinks: {out: {from: in, file: %[1]s/out}}", dir)
-	_, err := run.Run(r.Context(), jobfile.Parse("job.yaml", []byte(text), nil, postgres.Connector()), run.Options{Bucket: dir + "/bucket"})
+	_, err := run.Run(r.Context(), yamljob.Parse("job.yaml", []byte(text), nil, postgres.Connector()), run.Options{Bucket: dir + "/bucket"})
 	r.must(err)
 	names, err := filepath.Glob(dir + "/out/*.parquet")
 	r.must(err)

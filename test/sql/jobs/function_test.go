@@ -21,7 +21,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/base/clock"
 	"github.com/sabot-stream/sabot/internal/sql/session"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
-	"github.com/sabot-stream/sabot/jobfile"
+	"github.com/sabot-stream/sabot/internal/testutil/yamljob"
 	"github.com/sabot-stream/sabot/objstore/mem"
 	"github.com/sabot-stream/sabot/run"
 	"github.com/sabot-stream/sabot/sqljob"
@@ -238,7 +238,7 @@ views:
 `
 	for i, want := range []string{"a,40,4", "a,80,4"} {
 		write(t, fmt.Sprint(i, ".csv"), "k,n\na,1\na,2\n")
-		if err := start(t, jobfile.Parse("shop.yaml", []byte(job), nil), false); err != nil {
+		if err := start(t, yamljob.Parse("shop.yaml", []byte(job), nil), false); err != nil {
 			t.Fatal(err)
 		}
 		expect(t, "v", "k s m", want)
