@@ -95,6 +95,10 @@ func SumDistinct(column string) Agg { return Agg{Func: plan.SumAgg, Column: colu
 
 // Sum returns the sum of the column: int64 for integers, and float64 for floats. The sum of a
 // decimal(p, s) is a decimal(p+19, s) if that has at most 38 digits. Other exact sums are numeric.
+//
+// A row that makes an int64 sum overflow becomes a dead letter. Over a changelog or distinct
+// values, the group has no result while its sum is out of range. Set the field Exact of an
+// aggregate to get the wider types of SQL.
 func Sum(column string) Agg { return Agg{Func: plan.SumAgg, Column: column} }
 
 // Min returns the smallest value of the column.

@@ -33,7 +33,7 @@
 //
 // State is scoped to an operator and a key. A process function declares state with [NewValue],
 // [NewMap], [NewList] and similar functions. State is stored under the operator's name, so keep the
-// name stable when you change a job.
+// name stable when you change a job. docs/reference/guarantees.md lists the effect of each edit.
 //
 // # Event time
 //

@@ -214,3 +214,92 @@ func ExampleProcess() {
 	}
 	// Output: cart a: 2 items left behind
 }
+
+// Each order with the payment that arrives within an hour, or with 0 if there is none.
+func ExampleKeyed_LeftJoin() {
+	type order struct {
+		ID int64
+		At time.Time
+	}
+	type payment struct {
+		OrderID, Cents int64
+		At             time.Time
+	}
+	type paid struct{ ID, Cents int64 }
+	ctx := context.Background()
+	orders, payments := channel.New[order](), channel.New[payment]()
+
+	job := sabot.NewJob("paid")
+	byOrder := job.Source("payments", payments, sabot.EventTime("at")).KeyBy("order_id")
+	job.Source("orders", orders, sabot.EventTime("at")).
+		KeyBy("id").
+		LeftJoin("paid", byOrder, sabot.Within(time.Hour)).
+		Select(sabot.Col("id"), sabot.Coalesce(sabot.Col("cents"), 0).As("cents")).
+		Sink("print", callback.Committed(func(_ context.Context, _ connectors.OutputID, rows []paid) error {
+			for _, r := range rows {
+				fmt.Printf("order %d: %d cents\n", r.ID, r.Cents)
+			}
+			return nil
+		}))
+
+	noon := time.Date(2026, 1, 1, 12, 0, 0, 0, time.UTC)
+	if _, err := orders.Send(ctx, order{1, noon}, order{2, noon}); err != nil {
+		fmt.Println(err)
+	}
+	if _, err := payments.Send(ctx, payment{1, 500, noon}, payment{2, 250, noon.Add(2 * time.Hour)}); err != nil {
+		fmt.Println(err)
+	}
+	orders.Close()
+	payments.Close()
+	if _, err := run.Run(ctx, job, inMemory); err != nil {
+		fmt.Println(err)
+	}
+	// Unordered output:
+	// order 1: 500 cents
+	// order 2: 0 cents
+}
+
+// Each reading of a meter, with its increase since the previous one and the mean of the last hour.
+func ExampleKeyed_Over() {
+	type reading struct {
+		Meter string
+		At    time.Time
+		Total int64
+	}
+	type step struct {
+		Total, Used int64
+		Mean        float64
+	}
+	ctx := context.Background()
+	in := channel.New[reading]()
+
+	job := sabot.NewJob("steps")
+	used := sabot.Col("total").Sub(sabot.Lag("total", 1).Or(0).Expr())
+	job.Source("readings", in, sabot.EventTime("at")).
+		KeyBy("meter").
+		Over("steps", sabot.TimeBefore(time.Hour), sabot.Compute(used).As("used"), sabot.Avg("total").As("mean")).
+		Sink("print", callback.Committed(func(_ context.Context, _ connectors.OutputID, rows []step) error {
+			for _, r := range rows {
+				fmt.Printf("%d: used %d, mean %.0f\n", r.Total, r.Used, r.Mean)
+			}
+			return nil
+		}))
+
+	noon := time.Date(2026, 1, 1, 12, 0, 0, 0, time.UTC)
+	_, err := in.Send(ctx,
+		reading{"a", noon, 10},
+		reading{"a", noon.Add(30 * time.Minute), 12},
+		reading{"a", noon.Add(2 * time.Hour), 17},
+	)
+	if err != nil {
+		fmt.Println(err)
+	}
+	in.Close()
+	if _, err := run.Run(ctx, job, inMemory); err != nil {
+		fmt.Println(err)
+	}
+	// Unordered output:
+	// 10: used 10, mean 10
+	// 12: used 2, mean 11
+	// 17: used 5, mean 17
+}

@@ -21,6 +21,11 @@ import (
 // Both inputs are buffered in state, which the name identifies. State grows forever unless it is
 // bounded by [Within], [InWindow], [KeepFor], [Unique], or a time predicate such as bids.at <=
 // auctions.ends. The plan command shows how long a join keeps rows.
+//
+// If an input is a changelog, the join keeps all rows of both inputs. Within then only limits which
+// rows match, and InWindow and KeepFor are refused.
+//
+// A null key matches nothing. Integer keys may differ in their sizes.
 func (k *Keyed) Join(name string, other *Keyed, opts ...JoinOption) *Stream {
 	return k.join(plan.InnerJoin, name, other, opts)
 }
@@ -28,6 +33,8 @@ func (k *Keyed) Join(name string, other *Keyed, opts ...JoinOption) *Stream {
 // LeftJoin is a left outer [Keyed.Join]: unmatched rows of k are padded with nulls. A time-bounded
 // join emits such a row once the watermark rules out a match. Otherwise the row is emitted
 // immediately and retracted if a match arrives, so the output is a changelog.
+//
+// With a time bound, the event time of an unmatched row is the last time at which it could match.
 func (k *Keyed) LeftJoin(name string, other *Keyed, opts ...JoinOption) *Stream {
 	return k.join(plan.LeftJoin, name, other, opts)
 }
@@ -42,7 +49,8 @@ func (k *Keyed) FullJoin(name string, other *Keyed, opts ...JoinOption) *Stream 
 	return k.join(plan.FullJoin, name, other, opts)
 }
 
-// SemiJoin emits each row of k that has at least one match, once, like EXISTS in SQL.
+// SemiJoin emits each row of k that has at least one match, once, like EXISTS in SQL. The row is
+// emitted with its own event time when its first match arrives, so it may be late for a window.
 func (k *Keyed) SemiJoin(name string, other *Keyed, opts ...JoinOption) *Stream {
 	return k.join(plan.SemiJoin, name, other, opts)
 }
@@ -165,7 +173,8 @@ func CurrentRows() JoinOption {
 }
 
 // Unique declares that the columns form a unique key of the source, which lets joins keep less
-// state. Rows found to violate it become dead letters.
+// state. A row that repeats a key becomes a dead letter if a join still stores the first row.
+// Otherwise the job trusts the declaration.
 func Unique(columns ...string) SourceOption {
 	return func(j *Job, n *plan.Node) {
 		n.Source.Unique = slices.Clone(columns)

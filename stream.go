@@ -253,6 +253,10 @@ func Zip(list Expr) UnnestOption {
 // EventTime assigns the event time after stateless operators, such as [Stream.Unnest] or [FlatMap],
 // and replaces any earlier event time. It must precede the first KeyBy. Watermarks are still
 // tracked per split of the source. The expression and the options are as for [EventTimeOf].
+//
+// Only the rows that reach this step advance the watermark, so apply a selective filter after it.
+// If the branches of a source have different event times, the slowest determines its watermark. Add
+// the source twice to let them advance independently.
 func (s *Stream) EventTime(e Expr, opts ...TimeOption) *Stream {
 	out, n := s.then(plan.KindEventTime, "", nil)
 	n.Time = &plan.TimeSpec{TimeExpr: &e}

@@ -85,7 +85,8 @@ func fixedWindow(kind plan.WindowKind, size, slide Period) Window {
 
 // TimeZone aligns windows to the clock of an IANA zone, such as America/New_York. A window of 24
 // hours is then a local day, which may last 23 or 25 hours. The bounds remain instants. An unknown
-// name is reported when the job starts.
+// name is reported when the job starts. docs/reference/guarantees.md describes the windows around a
+// change of the clock.
 func (w Window) TimeZone(name string) Window {
 	w.invalid = cmp.Or(w.spec.SetTimeZone(name), w.invalid)
 	return w
@@ -100,6 +101,7 @@ func (w Window) Offset(d time.Duration) Window {
 
 // CountWindow groups each key's rows into windows of n rows, in arrival order. An incomplete window
 // fires at the end of input. window_start and window_end are its earliest and latest event times.
+// No row is ever late. Two runs may divide the rows differently, but each row counts once.
 func CountWindow(n int) Window {
 	return Window{spec: plan.WindowSpec{Kind: plan.CountWindow, Rows: int64(n)}}
 }
@@ -124,6 +126,13 @@ func (w Window) ByClock() Window {
 // Lateness sets the allowed lateness: a window is retained for d after it fires, and late rows make
 // it fire again. The output column pane numbers the firings. If a late row extends or merges
 // sessions, the new result supersedes the key's earlier results within its window.
+//
+// Aggregates, windows and top-Ns downstream would count each firing, so the job refuses them until
+// an operator has kept only the latest one:
+//
+//	perMinute.KeyBy("page", "window_start").Top("latest", 1, sabot.Desc("pane"))
+//
+// That does not work for sessions, which may merge. Raise [MaxDelay] for them instead.
 func (w Window) Lateness(d time.Duration) Window {
 	w.spec.Lateness = d
 	return w
