@@ -104,9 +104,7 @@ func TestJobFiles(t *testing.T) {
 	}
 
 	// In a rollout, a new worker must neither exit nor be healthy until its coordinator runs.
-	for _, file := range []string{folder + "/job.yaml", folder + "/job.sql"} {
-		w.write(file, strings.Replace(read(t, file), "${note}", "new", 1))
-	}
+	w.write(folder+"/job.sql", strings.Replace(read(t, folder+"/job.sql"), "${note}", "new", 1))
 	bundle = "renewed"
 	w.write(folder+"/ca.pem", bundle)
 	w.apply(folder)

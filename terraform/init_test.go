@@ -14,7 +14,7 @@ func TestNewProjects(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
 	w := newWorkspace(t)
-	for _, language := range []scaffold.Language{scaffold.SQL, scaffold.YAML, scaffold.Go} {
+	for _, language := range []scaffold.Language{scaffold.SQL, scaffold.Go} {
 		if _, err := scaffold.Write(filepath.Join(w.dir, string(language)), language, ".."); err != nil {
 			t.Fatal(err)
 		}
@@ -25,7 +25,7 @@ func TestNewProjects(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	for _, project := range []string{"sql", "yaml", "go", "lake", "views"} {
+	for _, project := range []string{"sql", "go", "lake", "views"} {
 		folder := project + "/terraform"
 		w.write(folder+"/function.zip", "a package")
 		w.must(folder, "fmt", "-check", "-diff")

@@ -40,14 +40,12 @@ func TestPolicies(t *testing.T) {
 func TestStreamPolicies(t *testing.T) {
 	tier.Full(t)
 	w := newWorkspace(t)
-	file := filepath.Join(t.TempDir(), "clicks.yaml")
+	file := filepath.Join(t.TempDir(), "clicks.sql")
 	trial := newTrial(w, "../cmd/sabot", "run", "--until-idle", "--job-file", file)
-	text := fmt.Sprintf(`job: clicks
-sources:
-  clicks: {kinesis: {stream: clicks, endpoint: %q, columns: {page: string}}}
-sinks:
-  copies: {from: clicks, kinesis: {stream: copies, endpoint: %[1]q}}
-`, trial.server.url)
+	text := fmt.Sprintf(`
+		create table clicks (page text) with (connector = 'kinesis', stream = 'clicks', endpoint = '%s');
+		create table copies with (connector = 'kinesis', stream = 'copies', endpoint = '%[1]s');
+		insert into copies select * from clicks;`, trial.server.url)
 	if err := os.WriteFile(file, []byte(text), 0o644); err != nil {
 		t.Fatal(err)
 	}
@@ -83,14 +81,11 @@ sinks:
 func TestIcebergPolicies(t *testing.T) {
 	tier.Full(t)
 	w := newWorkspace(t)
-	file := w.write("copy.yaml", `job: copy
-sources:
-  clicks: {file: {url: "${SABOT_INPUT}"}}
-sinks:
-  table:
-    from: clicks
-    iceberg: {url: "${SABOT_OUTPUT}", catalog: "${CATALOG}", table: "${TABLE}", create: true, keep_snapshots: 1ms}
-`)
+	file := w.write("copy.sql", `
+		create table clicks with (connector = 'file', url = '${SABOT_INPUT}');
+		create table copies with (connector = 'iceberg', url = '${SABOT_OUTPUT}', catalog = '${CATALOG}',
+			table = '${TABLE}', create = true, keep_snapshots = '1ms');
+		insert into copies select * from clicks;`)
 	trial := newTrial(w, "../cmd/sabot", "run", "--job-file", file)
 	variables := map[string]string{
 		"SABOT_AS":         "copy",

@@ -20,9 +20,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"golang.org/x/tools/txtar"
 
+	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/connectors/all"
 	"github.com/sabot-stream/sabot/internal/testutil/mysqltest"
 	"github.com/sabot-stream/sabot/internal/testutil/servertest"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
+	"github.com/sabot-stream/sabot/internal/testutil/yamljob"
+	jobrun "github.com/sabot-stream/sabot/run"
 )
 
 // TestRemedies provokes messages and follows their advice. testdata/remedies/README.md describes the cases.
@@ -234,6 +238,10 @@ func (r *remedy) command(verb, text string) bool {
 		r.call(true, strings.Fields(text)...)
 	case "fails":
 		r.call(false, strings.Fields(text)...)
+	case "go":
+		r.runGoJob(true, text)
+	case "go-refused":
+		r.runGoJob(false, text)
 	case "sql":
 		r.call(true, "sql", "-c", text)
 	case "wrong":
@@ -274,6 +282,19 @@ func (r *remedy) command(verb, text string) bool {
 func (r *remedy) call(succeeds bool, args ...string) {
 	var out strings.Builder
 	code := run(r.Context(), args, &out, &out)
+	r.message = out.String()
+	if (code == 0) != succeeds {
+		r.Fatalf("exit %d:\n%s", code, r.message)
+	}
+}
+
+// runGoJob runs the Go program that j.yaml stands for, to provoke a message that SQL cannot cause.
+func (r *remedy) runGoJob(succeeds bool, flags string) {
+	text, err := os.ReadFile("j.yaml")
+	r.must(err)
+	build := func(struct{}) *sabot.Job { return yamljob.Parse("j.yaml", text, nil, all.Connectors()...) }
+	var out strings.Builder
+	code := jobrun.Command(r.Context(), strings.Fields("j "+flags), &out, &out, build)
 	r.message = out.String()
 	if (code == 0) != succeeds {
 		r.Fatalf("exit %d:\n%s", code, r.message)

@@ -14,7 +14,6 @@ import (
 	"github.com/sabot-stream/sabot/formats/avro"
 	"github.com/sabot-stream/sabot/internal/sql/frontend"
 	"github.com/sabot-stream/sabot/internal/sql/session"
-	"github.com/sabot-stream/sabot/internal/testutil/yamljob"
 	"github.com/sabot-stream/sabot/objstore/mem"
 	"github.com/sabot-stream/sabot/run"
 	"github.com/sabot-stream/sabot/sqljob"
@@ -40,36 +39,32 @@ func TestEachConnectorIsBuiltInOrHasAHint(t *testing.T) {
 
 // The error for a connector or format that the program lacks names a remedy, and the remedy works.
 func TestMissingConnectorsAndFormats(t *testing.T) {
-	const query = "create materialized view v as select 1 n;"
-	const job = "job: j\nsources: {a: {file: a.csv}}\n"
+	writeTopic := func(format string) string {
+		return "create table o with (connector = 'kafka', brokers = 'b', topic = 't', " + format + ");" +
+			"insert into o select 1 n"
+	}
 	plain := kafka.Connector()
 	extended := plain.WithFormats(schemaformats.Formats())
 	for name, c := range map[string]struct {
-		file, text      string
+		text            string
 		before, remedy  []option.Connector
 		wantInComplaint string
 	}{
-		"connector in SQL": {"j.sql",
-			query + "create table o with (connector = 'kafka', brokers = 'b', topic = 't'); insert into o table v",
-			nil, []option.Connector{plain}, "pass kafka.Connector"},
-		"connector in a job file": {"j.yaml", job + "sinks: {o: {from: a, kafka: {brokers: b, topic: t}}}",
-			nil, []option.Connector{plain}, "pass kafka.Connector"},
-		"connector of a mirror": {"j.yaml",
-			"job: j\nmirrors: {m: {from: {postgres: {url: 'postgres://h/d'}}, to: {iceberg: 'l/{schema}/{table}'}}}",
+		"connector": {writeTopic("format = 'json'"), nil, []option.Connector{plain}, "pass kafka.Connector"},
+		"connector of a mirror": {"create mirror m from (connector = 'postgres', url = 'postgres://h/d') " +
+			"to (connector = 'iceberg', url = 'l/{schema}/{table}')",
 			nil, Connectors(), "pass postgres.Connector or all.Connectors"},
-		"format": {"j.yaml",
-			job + "sinks: {o: {from: a, kafka: {brokers: b, topic: t, format: {avro: {registry: 'http://r'}}}}}",
+		"format": {writeTopic("format.avro.registry = 'http://r'"),
 			[]option.Connector{plain}, []option.Connector{extended}, "schemaformats.Formats"},
-		"registry of JSON": {"j.yaml",
-			job + "sinks: {o: {from: a, kafka: {brokers: b, topic: t, format: {json: {registry: 'http://r'}}}}}",
+		"registry of JSON": {writeTopic("format.json.registry = 'http://r'"),
 			[]option.Connector{plain}, []option.Connector{extended}, "schemaformats.Formats"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			_, err := yamljob.Parse(c.file, []byte(c.text), nil, c.before...).Plan()
+			_, err := sqljob.Parse("j.sql", c.text, nil, c.before...).Plan()
 			if !strings.Contains(fmt.Sprint(err), c.wantInComplaint) {
 				t.Errorf("got the error %v, want one with %q", err, c.wantInComplaint)
 			}
-			if _, err := yamljob.Parse(c.file, []byte(c.text), nil, c.remedy...).Plan(); err != nil {
+			if _, err := sqljob.Parse("j.sql", c.text, nil, c.remedy...).Plan(); err != nil {
 				t.Errorf("after the remedy: %v", err)
 			}
 		})

@@ -19,10 +19,10 @@ import (
 	"github.com/sabot-stream/sabot/connectors/tick"
 	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
-	"github.com/sabot-stream/sabot/internal/testutil/yamljob"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/run"
 	"github.com/sabot-stream/sabot/sabottest"
+	"github.com/sabot-stream/sabot/sqljob"
 	"github.com/sabot-stream/sabot/view"
 )
 
@@ -176,7 +176,7 @@ func TestPostThenQuery(t *testing.T) {
 	text := strings.ReplaceAll(readSection(t, "start/coming-from", "Faust").script("accounts.sql"), "127.0.0.1:8080", address)
 	o := inMemory()
 	o.Checkpoint, o.Lanes = 20*time.Millisecond, 2
-	start(t, yamljob.Parse("accounts.sql", []byte(text), nil, all.Connectors()...), o)
+	start(t, sqljob.Parse("accounts.sql", text, nil, all.Connectors()...), o)
 	tier.Wait(t, "the source to listen", func() bool {
 		c, err := net.Dial("tcp", address)
 		return err == nil && c.Close() == nil

@@ -17,9 +17,9 @@ import (
 	"github.com/sabot-stream/sabot/connectors/all"
 	"github.com/sabot-stream/sabot/internal/sql/session"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
-	"github.com/sabot-stream/sabot/internal/testutil/yamljob"
 	"github.com/sabot-stream/sabot/objstore/mem"
 	"github.com/sabot-stream/sabot/run"
+	"github.com/sabot-stream/sabot/sqljob"
 	"github.com/sabot-stream/sabot/sqljob/jobtest"
 )
 
@@ -71,7 +71,7 @@ func (p page) script(name string) (text string) {
 }
 
 func (p page) job() *sabot.Job {
-	return yamljob.Parse("shop.sql", []byte(p.script("")), nil, all.Connectors()...)
+	return sqljob.Parse("shop.sql", p.script(""), nil, all.Connectors()...)
 }
 
 // enterFolder changes to a new folder with the page's files.

@@ -21,6 +21,7 @@ import (
 
 	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
 	"github.com/sabot-stream/sabot/internal/testutil/oracle"
+	"github.com/sabot-stream/sabot/run"
 )
 
 // bin is the folder of the binaries that TestMain builds.
@@ -28,7 +29,13 @@ var bin string
 
 const slice = "../../testdata/flights.parquet"
 
-func TestMain(m *testing.M) { os.Exit(buildAndRun(m)) }
+func TestMain(m *testing.M) {
+	if os.Args[0] == countWindows {
+		run.Main(countWindowsJob)
+		return
+	}
+	os.Exit(buildAndRun(m))
+}
 
 func buildAndRun(m *testing.M) int {
 	dir, err := os.MkdirTemp("", "sabot-test")

@@ -92,13 +92,11 @@ type folder struct {
 
 func newFolder(t *testing.T, order string) *folder {
 	f := &folder{t: t, dir: t.TempDir(), addr: freeport.Must(t), procs: map[string]*exec.Cmd{}, logs: map[string]*bytes.Buffer{}}
-	job := `job: folder
-sources:
-  in: {file: {url: in, watch: 200ms, order: ` + order + `, columns: {id: int64}, partitions: {hundred: int64}}}
-sinks:
-  out: {from: in, file: {url: out, format: jsonl, roll_age: 1s}}
-`
-	if err := os.WriteFile(filepath.Join(f.dir, "job.yaml"), []byte(job), 0o600); err != nil {
+	job := `create table input (id bigint, hundred bigint) with (connector = 'file', url = 'in', watch = '200ms',
+			order = '` + order + `', partitions.hundred = 'bigint');
+		create table output with (connector = 'file', url = 'out', format = 'jsonl', roll_age = '1s');
+		insert into output select * from input;`
+	if err := os.WriteFile(filepath.Join(f.dir, "folder.sql"), []byte(job), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {
@@ -140,7 +138,7 @@ func (f *folder) arrives() {
 func (f *folder) start(name string, flags ...string) {
 	f.t.Helper()
 	role, _, _ := strings.Cut(name, "-")
-	cmd := exec.Command(filepath.Join(bin, role), append(flags, "--job-file", "job.yaml", "--bucket", "bucket")...)
+	cmd := exec.Command(filepath.Join(bin, role), append(flags, "--job-file", "folder.sql", "--bucket", "bucket")...)
 	f.logs[name] = &bytes.Buffer{}
 	cmd.Dir, cmd.Stdout, cmd.Stderr = f.dir, f.logs[name], f.logs[name]
 	if err := cmd.Start(); err != nil {

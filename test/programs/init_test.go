@@ -31,7 +31,7 @@ func TestInit(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, language := range []string{"sql", "yaml", "go"} {
+	for _, language := range []string{"sql", "go"} {
 		t.Run(language, func(t *testing.T) {
 			if language == "go" {
 				tier.Full(t)
@@ -76,7 +76,7 @@ func TestCompletion(t *testing.T) {
 	for line, want := range map[string]string{
 		"sabot sav":                     "savepoint",
 		"sabot savepoint cr":            "create",
-		"sabot init --language y":       "yaml",
+		"sabot init --language g":       "go",
 		"sabot run job.sql --until":     "--until-idle",
 		"sabot plan job.sql --dif":      "--diff",
 		"sabot work":                    "worker",

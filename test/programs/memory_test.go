@@ -72,8 +72,10 @@ func TestLargeRows(t *testing.T) {
 	const rows, size, bound = 400, 1 << 20, 160
 	dir := t.TempDir()
 	writeStrings(t, filepath.Join(dir, "in.parquet"), rows, size)
-	job := filepath.Join(dir, "copy.yaml")
-	text := "job: copy\nsources:\n  in: {file: {url: in.parquet}}\nsinks:\n  out: {from: in, file: {url: out}}\n"
+	job := filepath.Join(dir, "copy.sql")
+	text := `create table input with (connector = 'file', url = 'in.parquet');
+		create table output with (connector = 'file', url = 'out');
+		insert into output select * from input;`
 	if err := os.WriteFile(job, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}

@@ -8,48 +8,61 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/connectors/file"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 // boundedJob is a job whose state or output is several times its memory limit.
 type boundedJob struct {
-	name, operator, sink string
-	rows, keys           int
-	want                 int    // rows of the result
-	suffix               string // of each of them
-	tooLarge             bool   // a single key cannot fit
+	name       string
+	query      string // or a command line of countWindows
+	sink       string // further options
+	rows, keys int
+	want       int    // rows of the result
+	suffix     string // of each of them
+	tooLarge   bool   // a single key cannot fit
 }
 
 // A process stays within 1.5 times its limit. If it cannot, it says why, and resumes with a higher one.
 func TestMemoryBound(t *testing.T) {
 	tier.Full(t)
 	const limit, million = 128, 1_000_000
-	const keyed, day, changes = "from: s, key_by: k, ", "window: {tumbling: 24h}, ", ", changes: true"
-	const count, distinct = "aggregate: {n: count()}", "aggregate: {n: count(distinct v)}"
+	const (
+		changes  = ", changes = true"
+		daily    = " from tumble(s, interval '1 day') group by k, window_start"
+		sessions = " from session(s, interval '1 day', partition => k) group by k, window_start, window_end"
+		count    = "select k, count(*) n"
+		distinct = "select k, count(distinct v) n"
+		join     = "select a.v x, b.v y from s a join s b on a.k = b.k"
+		nearby   = " and b.at between a.at - interval '1 millisecond' and a.at + interval '1 millisecond'"
+		overTime = "select ms, k, v, count(*) over (partition by k order by at rows 1 preceding) n from s"
+		overRows = "select ms, k, v, count(*) over (partition by k order by ms rows 1 preceding) n from s"
+	)
 	for _, j := range []boundedJob{
-		{"join", "join: {a: s, b: s}, on: k, select: {x: a.v, y: b.v}", "", 1500, 1, 1500 * 1500, "", false},
-		{"windows", keyed + day + count, "", million, million, million, ",1", false},
-		{"sessions", keyed + "window: {session: 24h}, " + count, "", million, million / 2, million / 2, ",2", false},
-		{"timers", keyed + "window: {count: 5}, " + count, "", million, million, million, ",1", false},
-		{"final", keyed + count, ", final: true", million / 2, million / 2, million / 2, ",1", false},
-		{"append-only over", keyed + "over: {rows: 1}, " + count, "", million, million / 2, million / 2, ",2", false},
-		{"over", keyed + "over: {rows: 1, changelog: true}, " + count, changes, 800_000, 10, 800_000 - 10, ",2", false},
-		{"waiting rows of one key", keyed + "over: {rows: 1}, " + count, "", million, 1, million - 1, ",2", false},
-		{"interval join of one key", "join: {a: s, b: s}, on: k, within: 1ms, select: {x: a.v, y: b.v}", "",
-			million, 1, 3*million - 2, "", false},
-		{"distinct", keyed + distinct, changes, million, 1, 1, ",1000000", false},
-		{"distinct in a window", keyed + day + distinct, "", million, 1, 1, ",1000000", false},
-		{"distinct in a session", keyed + "window: {session: 24h}, " + distinct, "", million, 1, 1, ",1000000", false},
-		{"distinct in a count window", keyed + "window: {count: 2000000}, " + distinct, "", million, 1, 1, ",1000000", true},
-		{"percentile in a window", keyed + day + "aggregate: {p: 'percentile_disc(v, 0.5)'}", "",
+		{"join", join, "", 1500, 1, 1500 * 1500, "", false},
+		{"windows", count + daily, "", million, million, million, ",1", false},
+		{"sessions", count + sessions, "", million, million / 2, million / 2, ",2", false},
+		{"timers", countWindows + " --size 5", "", million, million, million, ",1", false},
+		{"final", count + " from s group by k", ", final = true", million / 2, million / 2, million / 2, ",1", false},
+		{"append-only over", overTime, "", million, million / 2, million / 2, ",2", false},
+		{"over", overRows, changes, 800_000, 10, 800_000 - 10, ",2", false},
+		{"waiting rows of one key", overTime, "", million, 1, million - 1, ",2", false},
+		{"interval join of one key", join + nearby, "", million, 1, 3*million - 2, "", false},
+		{"distinct", distinct + " from s group by k", changes, million, 1, 1, ",1000000", false},
+		{"distinct in a window", distinct + daily, "", million, 1, 1, ",1000000", false},
+		{"distinct in a session", distinct + sessions, "", million, 1, 1, ",1000000", false},
+		{"distinct in a count window", countWindows + " --size 2000000 --distinct", "", million, 1, 1, ",1000000", true},
+		{"percentile in a window", "select k, percentile_disc(0.5) within group (order by v) p" + daily, "",
 			million, 1, 1, "0499999", false},
 	} {
 		t.Run(j.name, func(t *testing.T) {
 			dir := j.write(t)
 			command := func(mib int) *exec.Cmd {
-				cmd := exec.CommandContext(t.Context(), filepath.Join(bin, "sabot"),
-					"run", "job.yaml", "--lanes", "2", "--memory", fmt.Sprint(mib, "MiB"))
+				cmd := j.command(t)
+				cmd.Args = append(cmd.Args, "--lanes", "2", "--memory", fmt.Sprint(mib, "MiB"))
 				cmd.Dir = dir
 				return cmd
 			}
@@ -167,17 +180,55 @@ func TestMemoryBoundOfManyOperators(t *testing.T) {
 	}
 }
 
+// countWindows is the name under which the test binary runs countWindowsJob. SQL has no count
+// windows.
+const countWindows = "count-windows"
+
+type countWindowsParams struct {
+	Size     int
+	Distinct bool
+}
+
+func countWindowsJob(p countWindowsParams) *sabot.Job {
+	count := sabot.Count()
+	if p.Distinct {
+		count = sabot.CountDistinct("v")
+	}
+	job := sabot.NewJob("bounded")
+	eventTime := sabot.EventTime("ms", sabot.TimeUnit(time.Millisecond), sabot.Ordered())
+	job.Source("s", file.Source{URL: "in.csv"}, eventTime).
+		KeyBy("k").
+		Window(sabot.CountWindow(p.Size)).
+		Aggregate("r", count.As("n")).
+		Sink("out", file.Sink{URL: "out", Format: file.CSV})
+	return job
+}
+
+// command returns the command that runs the job.
+func (j boundedJob) command(t *testing.T) *exec.Cmd {
+	if !strings.HasPrefix(j.query, countWindows) {
+		return exec.CommandContext(t.Context(), filepath.Join(bin, "sabot"), "run", "job.sql")
+	}
+	self, err := os.Executable()
+	if err != nil {
+		t.Fatal(err)
+	}
+	cmd := exec.CommandContext(t.Context(), self)
+	cmd.Args = strings.Fields(j.query)
+	return cmd
+}
+
 // write returns a folder with the job and its input.
 func (j boundedJob) write(t *testing.T) (dir string) {
-	dir, in := t.TempDir(), []byte("at,k,v\n")
+	dir, in := t.TempDir(), []byte("ms,k,v\n")
 	for i := range j.rows {
 		in = fmt.Appendf(in, "%d,k%050d,v%0100d\n", i, i%j.keys, i)
 	}
-	job := fmt.Appendf(nil, `job: bounded
-sources: {s: {file: {url: in.csv}, event_time: {column: at, unit: ms, ordered: true}}}
-operators: {r: {%s}}
-sinks: {out: {from: r, file: {url: out, format: csv%s}}}`, j.operator, j.sink)
-	for name, b := range map[string][]byte{"in.csv": in, "job.yaml": job} {
+	job := fmt.Appendf(nil, `create table s (at as to_timestamp(ms / 1000.0), watermark for at as at)
+			with (connector = 'file', url = 'in.csv', event_time.ordered = true);
+		create table output with (connector = 'file', url = 'out', format = 'csv'%s);
+		insert into output %s`, j.sink, j.query)
+	for name, b := range map[string][]byte{"in.csv": in, "job.sql": job} {
 		if err := os.WriteFile(filepath.Join(dir, name), b, 0o600); err != nil {
 			t.Fatal(err)
 		}

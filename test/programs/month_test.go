@@ -21,26 +21,24 @@ type release struct {
 	archive bool // adds a sink
 }
 
-func (r release) yaml() string {
+func (r release) script() string {
 	// No edit converts state, so without the cast, a wider amount would lose the open windows.
-	aggregates, archive := "orders: count(), total: sum(amount::float8)", ""
+	aggregates, archive := "count(*) as orders, sum(amount::float8) as total", ""
 	if r.largest {
-		aggregates += ", largest: max(amount)"
+		aggregates += ", max(amount) as largest"
 	}
 	if r.archive {
-		archive = `archive: {from: orders, file: {url: "s3://shop/archive", format: jsonl, roll_age: 1h}}`
+		archive = `create table archive with (connector = 'file', url = 's3://shop/archive', format = 'jsonl',
+			roll_age = '1h', begin = 'now');
+			insert into archive select * from orders;`
 	}
-	return fmt.Sprintf(`job: sales
-sources:
-  orders:
-    file: {url: "s3://shop/in/", watch: 1s, columns: {id: int64, placed: timestamptz, shop: string, amount: %s}}
-    event_time: {column: placed, max_delay: 1h}
-operators:
-  daily: {from: orders, key_by: [shop], window: {tumbling: %s}, aggregate: {%s}}
-sinks:
-  totals: {from: daily, file: {url: "s3://shop/totals", format: jsonl, roll_age: 1h}}
-  %s
-`, r.amount, r.window, aggregates, archive)
+	return fmt.Sprintf(`set job = 'sales';
+		create table orders (id bigint, placed timestamptz, shop text, amount %s,
+			watermark for placed as placed - interval '1 hour')
+			with (connector = 'file', url = 's3://shop/in/', watch = '1s');
+		create table totals with (connector = 'file', url = 's3://shop/totals', format = 'jsonl', roll_age = '1h');
+		insert into totals select shop, window_start, %s from tumble(orders, interval '%s') group by 1, 2;
+		%s`, r.amount, aggregates, r.window, archive)
 }
 
 type order struct {
@@ -77,7 +75,7 @@ func (m *month) now() time.Time { return monthStart.Add(time.Duration(m.halfDays
 
 func (m *month) deploy(r release) {
 	m.release = r
-	m.put("job.yaml", []byte(r.yaml()))
+	m.put("job.sql", []byte(r.script()))
 }
 
 // orders returns n orders of the current half day.
@@ -151,9 +149,9 @@ func (m *month) runUntilNoon(day int) {
 // incident shows on the page, the output is exact, and nothing needs --fresh.
 func TestMonth(t *testing.T) {
 	m := &month{stack: newStack(t), random: rand.New(rand.NewPCG(1, 2)), totals: map[string]*dailyTotal{}}
-	first := release{amount: "int64", window: "1d"}
-	widened := release{amount: "float64", window: "1d"}
-	extended := release{amount: "float64", window: "1d", largest: true}
+	first := release{amount: "bigint", window: "1 day"}
+	widened := release{amount: "float8", window: "1 day"}
+	extended := release{amount: "float8", window: "1 day", largest: true}
 	m.deploy(first)
 	m.catchUp() // deployed before the first file
 
@@ -212,11 +210,11 @@ func TestMonth(t *testing.T) {
 
 	t.Log("day 18: third rollout, with a new sink")
 	m.runUntilNoon(18)
-	m.deploy(release{amount: "float64", window: "1d", largest: true, archive: true})
+	m.deploy(release{amount: "float8", window: "1 day", largest: true, archive: true})
 
 	t.Log("day 21: a release that would lose state is refused, and two releases are rolled back")
 	m.runUntilNoon(21)
-	m.deploy(release{amount: "float64", window: "2d", largest: true, archive: true})
+	m.deploy(release{amount: "float8", window: "2 days", largest: true, archive: true})
 	m.mustFail("--allow-state-loss")
 	m.pageShows("failed", "failure", "--allow-state-loss")
 	m.deploy(widened)
@@ -240,7 +238,7 @@ func TestMonth(t *testing.T) {
 
 	m.runUntilNoon(31) // July's first orders close June's last window
 	maps.DeleteFunc(m.totals, func(_ string, d *dailyTotal) bool { return d.Day.Month() != time.June })
-	m.sabot("run", "--job-file", "s3://shop/job.yaml", "--drain")
+	m.sabot("run", "--job-file", "s3://shop/job.sql", "--drain")
 	var totals []dailyTotal
 	for _, total := range m.totals {
 		totals = append(totals, *total)

@@ -32,7 +32,7 @@ import (
 const shopPolicy = `{"Version": "2012-10-17", "Statement": [
 	{"Effect": "Allow", "Action": ["s3:*"], "Resource": ["arn:aws:s3:::shop", "arn:aws:s3:::shop/*"]}]}`
 
-// stack runs the job file s3://shop/job.yaml as a function on the servers of the local stack. The
+// stack runs the job file s3://shop/job.sql as a function on the servers of the local stack. The
 // function gets temporary credentials from an issuer, and reaches the store through a gateway that
 // injects faults.
 type stack struct {
@@ -71,7 +71,7 @@ func newStack(t *testing.T) *stack {
 		"AWS_REGION=us-east-1",
 		"AWS_LAMBDA_FUNCTION_MEMORY_SIZE=1769",
 		"SABOT_BUCKET=s3://shop/jobs",
-		"SABOT_JOB_FILE=s3://shop/job.yaml",
+		"SABOT_JOB_FILE=s3://shop/job.sql",
 		"TMPDIR=" + dir,
 	})
 	s.function.start(t)

@@ -32,13 +32,13 @@ func TestPartitionedOutputKilled(t *testing.T) {
 		}
 	}
 	write("in.csv", text)
-	write("job.yaml", `job: filed
-sources: {in: {file: {url: in.csv, columns: {id: int64, minute: string}}}}
-sinks: {out: {from: in, file: {url: out, format: jsonl, partition_by: [minute], roll_age: 200ms}}}
-`)
+	write("job.sql", `create table input (id bigint, minute text) with (connector = 'file', url = 'in.csv');
+create table output with (connector = 'file', url = 'out', format = 'jsonl', partition_by = 'minute',
+	roll_age = '200ms');
+insert into output select * from input;`)
 	command := func(rate int) *exec.Cmd {
 		t.Helper()
-		cmd := exec.Command(filepath.Join(bin, "sabot"), "run", "job.yaml", "--bucket", "bucket", "--checkpoint", "50ms",
+		cmd := exec.Command(filepath.Join(bin, "sabot"), "run", "job.sql", "--bucket", "bucket", "--checkpoint", "50ms",
 			"--rate", fmt.Sprint(rate))
 		cmd.Dir, cmd.Stderr = dir, os.Stderr
 		return cmd

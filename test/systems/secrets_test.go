@@ -9,9 +9,9 @@ import (
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/connectors/all"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
-	"github.com/sabot-stream/sabot/internal/testutil/yamljob"
 	"github.com/sabot-stream/sabot/objstore/bucketurl"
 	"github.com/sabot-stream/sabot/run"
+	"github.com/sabot-stream/sabot/sqljob"
 	"github.com/sabot-stream/sabot/view"
 )
 
@@ -35,14 +35,13 @@ func TestCommandsShowNoExpandedVariable(t *testing.T) {
 		"missing": "create table t with (connector = 'file', url = 'gone/${PAYROLL_KEY}/x.csv');" + copyRows,
 		"option":  "create table t with (connector = 'file', url = 'x', watch = '${PAYROLL_KEY}');" + copyRows,
 		"url":     "create table t with (connector = 'postgres', url = '${PAYROLL_DB}', table = 't');" + copyRows,
-		"yaml":    "job: yaml\nsources:\n  t: {file: {url: 'gone/${PAYROLL_KEY}/x.csv'}}\nsinks:\n  o: {from: t, stdout: {}}",
 	} {
 		var out strings.Builder
 		for _, command := range []string{"check", "plan", "preview", "run --log-level debug", "plan --diff"} {
 			args := append(strings.Fields("job "+command), "--bucket", filepath.Join(dir, "bucket"))
 			var stdout, stderr strings.Builder
 			run.Command(t.Context(), args, &stdout, &stderr, func(struct{}) *sabot.Job {
-				return yamljob.Parse(name, []byte(text), nil, all.Connectors()...)
+				return sqljob.Parse(name, text, nil, all.Connectors()...)
 			})
 			out.WriteString(stdout.String() + stderr.String())
 		}

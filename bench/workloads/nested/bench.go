@@ -23,8 +23,8 @@ import (
 
 	"github.com/sabot-stream/sabot/bench/harness/process"
 	"github.com/sabot-stream/sabot/bench/harness/report"
-	"github.com/sabot-stream/sabot/internal/testutil/yamljob"
 	"github.com/sabot-stream/sabot/run"
+	"github.com/sabot-stream/sabot/sqljob"
 )
 
 // Options are the flags of the benchmark.
@@ -37,20 +37,14 @@ type Options struct {
 }
 
 const job = `
-job: nested
-params: {in: "", out: ""}
-sources:
-  orders: {file: "${in}", event_time: {column: created, ordered: true}}
-operators:
-  items: {from: orders, unnest: {item: items}}
-  sums:
-    from: items
-    key_by: {country: customer.address.country}
-    window: {tumbling: 1d}
-    aggregate: {cents: sum(item.quantity * item.cents)}
-  totals: {from: sums, select: [country, cents]}
-sinks:
-  out: {from: totals, file: {url: "${out}", format: csv}}
+CREATE TABLE orders (WATERMARK FOR created AS created)
+  WITH (connector = 'file', url = '${in}', event_time.ordered = true);
+CREATE TABLE totals WITH (connector = 'file', url = '${out}', format = 'csv');
+
+INSERT INTO totals
+SELECT customer.address.country, sum(item.quantity * item.cents) AS cents
+FROM tumble(orders, INTERVAL '1 day'), unnest(items) AS item
+GROUP BY 1, window_start;
 `
 
 const query = `SET threads = 1;
@@ -107,7 +101,7 @@ func RunMeasured(ctx context.Context, arg string, w io.Writer) error {
 	runtime.GOMAXPROCS(1)
 	out := filepath.Join(r.Dir, "out")
 	err := process.Profiled(r.Profile, func() error {
-		j := yamljob.Parse("nested.yaml", []byte(job), map[string]string{"in": r.Input, "out": out})
+		j := sqljob.Parse("nested.sql", job, map[string]string{"in": r.Input, "out": out})
 		_, err := run.Run(ctx, j, run.Options{Bucket: filepath.Join(r.Dir, "bucket"), FailOnBadRecord: true})
 		return err
 	})

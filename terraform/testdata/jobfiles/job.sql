@@ -1,4 +1,3 @@
--- job.yaml in SQL.
 SET params.note = 'none';
 CREATE TABLE events WITH (connector = 'file', url = '${input}', watch = '1s');
 CREATE TABLE copies WITH (connector = 'file', url = '${output}', format = 'jsonl', roll_age = '1s');

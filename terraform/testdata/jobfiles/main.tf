@@ -1,4 +1,4 @@
-# A SQL job and a job file that share a state bucket, with the options that the examples leave out.
+# Two SQL jobs that share a state bucket, with the options that the examples leave out.
 # One job's name is a prefix of the other's.
 
 provider "aws" {}
@@ -88,7 +88,7 @@ module "ecs" {
   job                  = "copy-eu"
   image                = local.image
   bucket               = module.bucket.name
-  job_file             = file("job.yaml")
+  job_file             = join("", [file("job.sql"), file("hooks.sql")])
   secrets              = local.secrets
   files                = { "tls/ca.pem" = "ca.pem" } # the test writes it
   secret_files         = { token = aws_ssm_parameter.token.arn }

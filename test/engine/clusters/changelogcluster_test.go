@@ -3,7 +3,6 @@ package clusters
 import (
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -103,11 +102,10 @@ sources: {a: {file: {url: %s/in.jsonl, debezium: true, key: [id]}}}
 operators: {r: {from: a, key_by: k, aggregate: {n: count(note)}}}
 sinks: {out: {from: r, file: {url: %[1]s/out, format: jsonl, final: true}}}
 `, dir)
-	if err := errors.Join(os.WriteFile(dir+"/in.jsonl", events.Bytes(), 0o600),
-		os.WriteFile(dir+"/job.yaml", []byte(text), 0o600)); err != nil {
+	if err := os.WriteFile(dir+"/in.jsonl", events.Bytes(), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	c := runtest.NewCluster(t, func() *sabot.Job { return yamljob.Load(dir+"/job.yaml", nil, nil) })
+	c := runtest.NewCluster(t, func() *sabot.Job { return yamljob.Parse("job.yaml", []byte(text), nil) })
 	bucket := fault.Wrap(c.Bucket, nil)
 	c.Bucket, c.Opt.Memory, c.Opt.Rate = bucket, 256<<10, 0
 	if err := undisturbed(c, 3); err != nil {

@@ -59,22 +59,22 @@ func TestProcesses(t *testing.T) {
 	all.stop()
 }
 
-const shopJob = `job: shop
-sources: {orders: {file: {url: in, watch: 100ms, columns: {item: string, cents: int64}}}}
-operators: {priced: {from: orders, filter: cents > 0, add: {euros: cents / 100}}}
-sinks: {out: {from: priced, file: {url: out, format: jsonl}}}
+const shopJob = `
+create table orders (item text, cents bigint) with (connector = 'file', url = 'in', watch = '100ms');
+create table priced with (connector = 'file', url = 'out', format = 'jsonl');
+insert into priced select *, cents / 100 as euros from orders where cents > 0;
 `
 
 // The page shows a job's output, its dead letters, and the failure that they lead to.
 func TestFailures(t *testing.T) {
 	bin, dir := build(t, "./cmd/sabot"), t.TempDir()
-	put(t, dir, "job.yaml", shopJob)
+	put(t, dir, "shop.sql", shopJob)
 	put(t, dir, "in/a.csv", "item,cents\n<b>tea</b>,300\ncake,free\n")
-	job := start(t, dir, filepath.Join(bin, "sabot"), "run", "job.yaml", "--http", "127.0.0.1:0")
-	b := open(t, job.page, 1400, 900, false)
+	job := start(t, dir, filepath.Join(bin, "sabot"), "run", "shop.sql", "--http", "127.0.0.1:0")
+	b := open(t, job.page+"#/shop?show=operators", 1400, 900, false)
 	b.wait("Degraded", `"orders" rejected 1 record`, "priced")
-	if boxes := eval[int](b, `document.querySelectorAll("button.operator").length`); boxes != 3 {
-		t.Errorf("the graph has %d boxes, want one for each of the three operators", boxes)
+	if boxes := eval[int](b, `document.querySelectorAll("button.operator").length`); boxes != 2 {
+		t.Errorf("the graph has %d boxes, want the source, and the sink with its steps", boxes)
 	}
 	b.do(chromedp.Navigate(job.page + "#/shop/output"))
 	b.wait("euros", "<b>tea</b>")

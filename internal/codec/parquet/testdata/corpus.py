@@ -14,9 +14,9 @@ import tempfile
 import pyarrow as pa
 import pyarrow.parquet as pq
 
-JOB = """job: copy
-sources: {in: {file: {url: "%s", format: parquet}}}
-sinks: {out: {from: in, file: {url: out, format: parquet}}}
+JOB = """create table input with (connector = 'file', url = '%s', format = 'parquet');
+create table output with (connector = 'file', url = 'out', format = 'parquet');
+insert into output select * from input;
 """
 NANOSECONDS = {"s": 10**9, "ms": 10**6, "us": 10**3, "ns": 1}
 
@@ -50,8 +50,8 @@ def rows(path):
 
 def check(sabot, path):
     with tempfile.TemporaryDirectory() as folder:
-        pathlib.Path(folder, "job.yaml").write_text(JOB % path)
-        run = subprocess.run([sabot, "run", "--job-file", "job.yaml", "--lanes", "1"], cwd=folder,
+        pathlib.Path(folder, "job.sql").write_text(JOB % path)
+        run = subprocess.run([sabot, "run", "--job-file", "job.sql", "--lanes", "1"], cwd=folder,
                              capture_output=True, text=True, errors="replace", timeout=120)
         message = run.stderr.strip()[-300:]
         if run.returncode < 0 or "goroutine " in run.stderr:

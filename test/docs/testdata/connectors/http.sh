@@ -20,15 +20,12 @@ sums_of_north() { received | grep -o '{"shop":"north"[^}]*}' | sed 's/"20[^"]*"/
 
 # The options say that the column list may include both metadata columns.
 metadata() {
-	cat >declared.yaml <<-'END'
-		job: declared
-		sources:
-		  orders:
-		    http: {listen: "127.0.0.1:8080", format: csv, columns: {_id: string, shop: string, _received: timestamptz}}
-		views:
-		  received: {from: orders}
+	cat >declared.sql <<-'END'
+		create table orders (_id text, shop text, _received timestamptz)
+		  with (connector = 'http', listen = '127.0.0.1:8080', format = 'csv');
+		create materialized view received as select * from orders;
 	END
-	start sabot run declared.yaml
+	start sabot run declared.sql
 	await listening
 	curl -fsS -H 'Idempotency-Key: a1' -d north http://127.0.0.1:8080/
 	expect query "select _id, shop, _received > now() - interval '1 hour' as recent from declared.received" <<-'END'
