@@ -5,8 +5,8 @@ bucket: ""
 # the chart's version.
 image: ""
 
-# Text of a job file (docs/reference/jobfile.md): --set-file jobFile=flights.yaml
-# A SQL job (docs/write/sqljobs.md) takes its name from parameters.as or SET job, or else from the release.
+# Text of a job file (docs/write/sqljobs.md): --set-file jobFile=flights.sql
+# The job takes its name from parameters.as or SET job, or else from the release.
 jobFile: ""
 
 # Parameters of the job and flags of the engine by name. Each becomes an environment variable: SABOT_INPUT for input.

@@ -97,7 +97,7 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     helm.sh/chart: sabot-0.1.0
 data:
-  job.yaml: "job: words\nparams: {input: \"gs://jobs/words/*.jsonl\"}\n"
+  job.sql: "SET job = 'words';\nCREATE MATERIALIZED VIEW total AS SELECT count(*) FROM 'gs://jobs/words/*.jsonl';\n"
 
 ---
 # Source: sabot/templates/coordinator.yaml
@@ -195,7 +195,7 @@ spec:
         app.kubernetes.io/component: coordinator
         "team": "data"
       annotations:
-        "checksum/job": "5bfa29fc1310f14fac48446bbd818acc9bcb46f1c6531350c5b20a3ac75aa318"
+        "checksum/job": "625c85acb1dd2b8d78305c044ad4c5945f67fbb400c074bfae83a158d7255629"
         "prometheus.io/port": "8080"
         "prometheus.io/scrape": "true"
     spec:
@@ -248,7 +248,7 @@ spec:
               valueFrom: {secretKeyRef: {name: shared, key: token}}
             - {name: SABOT_BUCKET, value: "gs://jobs/state"}
             - {name: SABOT_HTTP, value: "0.0.0.0:8080"}
-            - {name: SABOT_JOB_FILE, value: "/etc/sabot/job.yaml"}
+            - {name: SABOT_JOB_FILE, value: "/etc/sabot/job.sql"}
             - {name: SABOT_LOG_FORMAT, value: "json"}
             - {name: SABOT_TOKEN_WITHOUT_TLS, value: "true"}
             - name: GOOGLE_CLOUD_PROJECT
@@ -303,7 +303,7 @@ spec:
         app.kubernetes.io/component: worker
         "team": "data"
       annotations:
-        "checksum/job": "5bfa29fc1310f14fac48446bbd818acc9bcb46f1c6531350c5b20a3ac75aa318"
+        "checksum/job": "625c85acb1dd2b8d78305c044ad4c5945f67fbb400c074bfae83a158d7255629"
         "prometheus.io/port": "8080"
         "prometheus.io/scrape": "true"
     spec:
@@ -344,7 +344,7 @@ spec:
               valueFrom: {secretKeyRef: {name: shared, key: token}}
             - {name: SABOT_BUCKET, value: "gs://jobs/state"}
             - {name: SABOT_HTTP, value: "0.0.0.0:8080"}
-            - {name: SABOT_JOB_FILE, value: "/etc/sabot/job.yaml"}
+            - {name: SABOT_JOB_FILE, value: "/etc/sabot/job.sql"}
             - {name: SABOT_LOG_FORMAT, value: "json"}
             - {name: SABOT_TOKEN_WITHOUT_TLS, value: "true"}
             - name: GOOGLE_CLOUD_PROJECT

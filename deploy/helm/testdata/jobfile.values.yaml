@@ -1,7 +1,7 @@
 bucket: gs://jobs/state
 jobFile: |
-  job: words
-  params: {input: "gs://jobs/words/*.jsonl"}
+  SET job = 'words';
+  CREATE MATERIALIZED VIEW total AS SELECT count(*) FROM 'gs://jobs/words/*.jsonl';
 tokenSecret: shared
 serviceAccount: {annotations: {iam.gke.io/gcp-service-account: jobs@example.iam.gserviceaccount.com}}
 env: [{name: GOOGLE_CLOUD_PROJECT, value: example}]

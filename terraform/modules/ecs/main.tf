@@ -106,7 +106,7 @@ resource "aws_ecs_task_definition" "role" {
           SABOT_PARAM = join(";", [for name, value in var.job_file_parameters : "${name}=${replace(value, ";", "\\;")}"])
         },
         # The text is part of the task definition, so that a rollback also restores the job file.
-        var.job_file == null ? {} : { SABOT_JOB_FILE = "env:JOB_YAML", JOB_YAML = var.job_file },
+        var.job_file == null ? {} : { SABOT_JOB_FILE = "env:JOB_SQL", JOB_SQL = var.job_file },
         module.files.environment,
         var.environment,
         { for flag, value in var.parameters : "SABOT_${upper(replace(flag, "-", "_"))}" => value },

@@ -25,7 +25,7 @@ variable "bucket" {
 }
 
 variable "job_file" {
-  description = "Text of a job file or a SQL job, such as file(\"job.yaml\"). It needs the sabot image."
+  description = "Text of a SQL job, such as file(\"job.sql\"). It needs the sabot image."
   type        = string
   default     = ""
   nullable    = false

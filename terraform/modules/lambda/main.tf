@@ -79,7 +79,7 @@ resource "aws_cloudwatch_log_group" "job" {
 resource "aws_s3_object" "job_file" {
   count   = var.job_file == null ? 0 : 1
   bucket  = var.bucket
-  key     = "${local.job_files}${substr(sha256(var.job_file), 0, 12)}.yaml"
+  key     = "${local.job_files}${substr(sha256(var.job_file), 0, 12)}.sql"
   content = var.job_file
   lifecycle {
     create_before_destroy = true

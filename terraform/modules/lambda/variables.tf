@@ -65,7 +65,7 @@ variable "write" {
 }
 
 variable "job_file" {
-  description = "Text of a job file or a SQL job, such as file(\"job.yaml\"). It needs the sabot image or sabot.zip."
+  description = "Text of a SQL job, such as file(\"job.sql\"). It needs the sabot image or sabot.zip."
   type        = string
   default     = null
 }

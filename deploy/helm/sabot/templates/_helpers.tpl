@@ -54,10 +54,9 @@ keeps other pods out.
 {{- define "sabot.env" -}}
 {{- $defaults := dict "bucket" .Values.bucket "http" "0.0.0.0:8080" "log-format" "json" "token-without-tls" true }}
 {{- if .Values.jobFile }}
-{{- $_ := set $defaults "job-file" "/etc/sabot/job.yaml" }}
-{{- /* SQL is named after its file, so all releases would be the job "job". */}}
-{{- $sql := regexMatch `^(?is)(\s|--[^\n]*\n|/\*.*?\*/)*(create|set|insert)\s+[\w'"]` .Values.jobFile }}
-{{- if and $sql (not (regexMatch `(?im)(^|;)\s*set\s+job\b` .Values.jobFile)) }}
+{{- $_ := set $defaults "job-file" "/etc/sabot/job.sql" }}
+{{- /* A job is named after its file, so all releases would be the job "job". */}}
+{{- if not (regexMatch `(?im)(^|;)\s*set\s+job\b` .Values.jobFile) }}
 {{- $_ := set $defaults "as" .Release.Name }}
 {{- end }}
 {{- end -}}

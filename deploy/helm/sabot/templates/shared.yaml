@@ -37,6 +37,6 @@ metadata:
   name: {{ include "sabot.name" . }}-job
   labels: {{- include "sabot.labels" . | nindent 4 }}
 data:
-  job.yaml: {{ .Values.jobFile | quote }}
+  job.sql: {{ .Values.jobFile | quote }}
 {{- end }}
 {{- end }}
