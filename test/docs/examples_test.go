@@ -47,12 +47,12 @@ func TestDocExamples(t *testing.T) {
 	for _, page := range append(doctest.Guides(t), readme) {
 		name := strings.TrimSuffix(filepath.Base(page.Path), ".md")
 		for _, section := range page.Sections {
-			t.Run(name+"/"+cmp.Or(section.Script, "steps"), func(t *testing.T) { run(t, section, shared) })
+			t.Run(name+"/"+cmp.Or(section.Script, "steps"), func(t *testing.T) { runSection(t, section, shared) })
 		}
 	}
 }
 
-func run(t *testing.T, section doctest.Section, shared *servers) {
+func runSection(t *testing.T, section doctest.Section, shared *servers) {
 	// The helpers for Kinesis and Glue set environment variables, which a parallel test must not
 	// do.
 	if !slices.Contains(section.Needs, "kinesis") {

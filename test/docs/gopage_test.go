@@ -1,4 +1,4 @@
-package yamljob_test
+package docs
 
 import (
 	"os"
@@ -13,8 +13,8 @@ import (
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/connectors/all"
 	"github.com/sabot-stream/sabot/connectors/file"
-	"github.com/sabot-stream/sabot/internal/testutil/yamljob"
 	"github.com/sabot-stream/sabot/run"
+	"github.com/sabot-stream/sabot/sqljob"
 )
 
 type params struct {
@@ -41,7 +41,7 @@ func pages(p params) *sabot.Job {
 // TestGoPage runs both jobs of docs/write/go.md on its input and checks the
 // documented results. The Go job above must match the page.
 func TestGoPage(t *testing.T) {
-	page, err := os.ReadFile("../../../docs/write/go.md")
+	page, err := os.ReadFile("../../docs/write/go.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -69,7 +69,7 @@ func TestGoPage(t *testing.T) {
 	}
 	want := slices.Sorted(strings.Lines(block("json")))
 	for name, job := range map[string]*sabot.Job{
-		"SQL": yamljob.Parse("pages.sql", []byte(block("sql")), nil, all.Connectors()...),
+		"SQL": sqljob.Parse("pages.sql", block("sql"), nil, all.Connectors()...),
 		"Go":  pages(params{Input: "views.csv"}),
 	} {
 		result, err := run.Run(t.Context(), job, run.Options{Fresh: true})

@@ -1,8 +1,9 @@
-package yamljob_test
+package docs
 
 import (
 	"compress/gzip"
 	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -12,9 +13,9 @@ import (
 
 	"github.com/sabot-stream/sabot/connectors/all"
 	"github.com/sabot-stream/sabot/internal/sql/session"
-	"github.com/sabot-stream/sabot/internal/testutil/yamljob"
 	"github.com/sabot-stream/sabot/objstore/mem"
 	"github.com/sabot-stream/sabot/run"
+	"github.com/sabot-stream/sabot/sqljob"
 )
 
 // A recipe is a heading with a job, its input files, and a block with the rows of its view.
@@ -28,7 +29,7 @@ const maxRecipe = 15
 
 // Each job of the cookbook turns its input into its output.
 func TestCookbook(t *testing.T) {
-	text, err := os.ReadFile("../../../docs/start/cookbook.md")
+	text, err := os.ReadFile("../../docs/start/cookbook.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -59,9 +60,13 @@ func TestCookbook(t *testing.T) {
 			}
 			want := slices.Sorted(strings.Lines(files[job[2]]))
 			delete(files, job[2])
-			t.Chdir(newFolder(t, files).path)
+			t.Chdir(t.TempDir())
+			for name, text := range files {
+				must(t, os.MkdirAll(filepath.Dir(name), 0o755))
+				must(t, os.WriteFile(name, []byte(text), 0o600))
+			}
 			options := run.Options{Store: mem.New(), UntilIdle: strings.Contains(recipe, "--until-idle")}
-			if _, err := run.Run(t.Context(), yamljob.Parse("job.sql", []byte(job[1]), nil, all.Connectors()...), options); err != nil {
+			if _, err := run.Run(t.Context(), sqljob.Parse("job.sql", job[1], nil, all.Connectors()...), options); err != nil {
 				t.Fatal(err)
 			}
 			var got strings.Builder
