@@ -48,7 +48,6 @@ require (
 	github.com/prometheus/common v0.70.1
 	github.com/reeflective/readline v1.3.0
 	github.com/robfig/cron/v3 v3.0.1
-	github.com/santhosh-tekuri/jsonschema/v6 v6.0.3
 	github.com/substrait-io/substrait-go/v8 v8.1.1
 	github.com/tidwall/btree v1.8.2
 	github.com/twmb/avro v1.11.0

@@ -3,7 +3,7 @@ package examples
 
 import _ "embed" // for go:embed
 
-// Flights is the job file of examples/flights. It defines the same job as the Go program there.
+// Flights is the job file of examples/flights. It computes the same rows as the Go program there.
 //
-//go:embed flights/flights.yaml
-var Flights []byte
+//go:embed flights/flights.sql
+var Flights string

@@ -5,8 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"path"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -24,11 +22,6 @@ import (
 	"github.com/sabot-stream/sabot/internal/sql/settings"
 )
 
-var scriptStart = regexp.MustCompile(`^(?is)(\s|--[^\n]*\n|/\*.*?\*/)*(create|drop|set|insert|comment)\s+[\w'"]`)
-
-// IsScript reports whether the text of a job is SQL, for deployments that pass it without a file name.
-func IsScript(text string) bool { return scriptStart.MatchString(text) }
-
 // Parse compiles a script into a job that is named after the file, unless the script has SET job. The
 // job's Plan method reports errors. The params are values for ${NAME}. For the connectors, see [New].
 func Parse(file, text string, params map[string]string, connectors ...option.Connector) *sabot.Job {
@@ -38,7 +31,7 @@ func Parse(file, text string, params map[string]string, connectors ...option.Con
 func parseJob(src *source, params map[string]string, connectors []option.Connector) *sabot.Job {
 	file, text := src.file, src.text
 	statements, err := src.parse(params)
-	name := strings.ToLower(strings.TrimSuffix(path.Base(strings.TrimPrefix(file, "env:")), path.Ext(file)))
+	name, _ := splitFileName(file)
 	for _, s := range statements {
 		if set, ok := s.(*parser.Set); ok && set.Name == "job" && len(set.Values) == 1 {
 			name = set.Values[0]

@@ -19,7 +19,7 @@ type initCmd struct {
 	Dir      string `arg:"" optional:"" default:"." help:"Folder of the project, which also names the job (default: the current folder)."`
 	From     string `help:"Write a job in which SQL clients create views over the database at this postgres:// or mysql:// URL, instead of one that reads sample data. The URL is not stored." env:"-" placeholder:"URL"`
 	Lake     bool   `help:"With --from, copy all tables of the database to Iceberg instead." env:"-"`
-	Language string `help:"Language of the job: sql, yaml or go (default ${default})." enum:"sql,yaml,go" default:"sql" placeholder:"NAME"`
+	Language string `help:"Language of the job: sql or go (default ${default})." enum:"sql,go" default:"sql" placeholder:"NAME"`
 	Python   bool   `help:"Write a job in SQL that calls functions in a Python module, with tests for pytest." env:"-"`
 	Checkout string `help:"Clone of Sabot's repository, for the Go module and the Terraform modules (default: the one that contains this program or the project, or is next to the project)." placeholder:"DIR"`
 	Dbt      bool   `help:"Add the macros for Sabot to the dbt project in the folder, instead of writing a job." env:"-"`
@@ -58,9 +58,7 @@ func (c initCmd) Run(ctx context.Context, w io.Writer) error {
 	if c.Language == string(scaffold.Go) {
 		fmt.Fprintln(w, "    go mod tidy\n    go run . --until-idle")
 	} else {
-		fmt.Fprintf(w, "    sabot run job.%s --until-idle\n", c.Language)
-	}
-	if c.Language == string(scaffold.SQL) {
+		fmt.Fprintln(w, "    sabot run job.sql --until-idle")
 		fmt.Fprint(w, "\nTest it:\n\n    sabot test job.sql job.slt\n")
 	}
 	_, err = fmt.Fprintln(w, "\nREADME.md says how to read the results, test the job and deploy it.")
@@ -92,7 +90,7 @@ func (c initCmd) writePython(w io.Writer) error {
 	}
 	c.printCreated(w, files)
 	c.printRunHeading(w)
-	fmt.Fprintf(w, "    sabot run job.%s --until-idle\n", c.Language)
+	fmt.Fprintln(w, "    sabot run job.sql --until-idle")
 	fmt.Fprint(w, "\nTest it, in a virtual environment:\n\n    pip install pytest\n    pytest\n")
 	_, err = fmt.Fprintln(w, "\nREADME.md says how to read the results, change the code and deploy the job.")
 	return err

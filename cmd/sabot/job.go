@@ -50,7 +50,7 @@ func onCommandLine(k *kong.Context, flags ...string) bool {
 
 // jobFile is the part of a command that needs the job's program.
 type jobFile struct {
-	File string `arg:"" optional:"" name:"job" help:"Job file, or a name for NAME.sql or NAME.yaml."`
+	File string `arg:"" optional:"" name:"job" help:"Job file, or a name for NAME.sql."`
 	jobFlags
 }
 
@@ -161,11 +161,9 @@ func (f jobFlags) selectJob(k *kong.Context, arg string) (selection, error) {
 	return selection{target: target{Bucket: f.Engine.Bucket, Arg: cmp.Or(name, f.Engine.As)}}, nil
 }
 
-var jobExtensions = []string{".sql", ".yaml", ".yml"}
-
 // fileOf returns the job file for an argument, which may lack its extension.
 func fileOf(arg string) string {
-	for _, extension := range append([]string{""}, jobExtensions...) {
+	for _, extension := range []string{"", ".sql"} {
 		if info, err := os.Stat(arg + extension); arg != "" && err == nil && !info.IsDir() {
 			return arg + extension
 		}
@@ -173,8 +171,9 @@ func fileOf(arg string) string {
 	return arg
 }
 
-// isJobFile reports whether an argument is the path or URL of a job file.
+// isJobFile reports whether an argument is the path or URL of a job file. A YAML file counts, so
+// that it is refused with an explanation instead of being taken for the name of a job.
 func isJobFile(arg string) bool {
 	location, _, _ := strings.Cut(arg, "?")
-	return slices.Contains(jobExtensions, path.Ext(location))
+	return slices.Contains([]string{".sql", ".yaml", ".yml"}, path.Ext(location))
 }

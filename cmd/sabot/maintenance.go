@@ -12,7 +12,7 @@ import (
 )
 
 type removeCmd struct {
-	Arg string `arg:"" name:"job" help:"Job file or name of the job. A name stands for NAME.sql or NAME.yaml, if there is one."`
+	Arg string `arg:"" name:"job" help:"Job file or name of the job. A name stands for NAME.sql, if there is one."`
 	jobFlags
 	Own jobcmd.Remove `embed:""`
 }

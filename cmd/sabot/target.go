@@ -13,9 +13,9 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/cmd/internal/jobs"
 	"github.com/sabot-stream/sabot/connectors/all"
-	"github.com/sabot-stream/sabot/internal/testutil/yamljob"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/bucketurl"
+	"github.com/sabot-stream/sabot/sqljob"
 )
 
 // target names a job in a bucket.
@@ -30,7 +30,7 @@ func (t target) name() (string, error) {
 		return t.Arg, nil
 	}
 	// The file need not compile: this shell may lack the job's variables.
-	job := yamljob.Load(t.Arg, nil, jobs.Buckets(), all.Connectors()...)
+	job := sqljob.Load(t.Arg, nil, jobs.Buckets(), all.Connectors()...)
 	if checkpoint.CheckName(job.Name()) != nil {
 		_, err := job.Plan()
 		return "", err

@@ -2,7 +2,6 @@
 site_name: Sabot
 docs_dir: ..
 site_dir: ../../bin/docs
-exclude_docs: "*.go"
 hooks: [hooks.py]
 
 validation:

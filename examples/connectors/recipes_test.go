@@ -28,15 +28,15 @@ import (
 	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
 	"github.com/sabot-stream/sabot/internal/testutil/mototest"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
-	"github.com/sabot-stream/sabot/internal/testutil/yamljob"
 	"github.com/sabot-stream/sabot/objstore/file"
 	"github.com/sabot-stream/sabot/run"
+	"github.com/sabot-stream/sabot/sqljob"
 )
 
 // TestMain runs a job instead of the tests if this is a process of conntest.ChaosJob.
 func TestMain(m *testing.M) {
 	if name := os.Getenv(conntest.JobVariable); name != "" {
-		run.Main(func(struct{}) *sabot.Job { return yamljob.Load(name+".sql", nil, nil) })
+		run.Main(func(struct{}) *sabot.Job { return sqljob.Load(name+".sql", nil, nil) })
 	}
 	os.Exit(m.Run())
 }

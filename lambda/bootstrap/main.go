@@ -6,10 +6,10 @@ import (
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/connectors/all"
 	_ "github.com/sabot-stream/sabot/internal/base/nosubstrait" // for a fast start
-	"github.com/sabot-stream/sabot/internal/testutil/yamljob"
 	"github.com/sabot-stream/sabot/lambda"
 	"github.com/sabot-stream/sabot/run"
 	"github.com/sabot-stream/sabot/run/tracing"
+	"github.com/sabot-stream/sabot/sqljob"
 )
 
 type params struct {
@@ -17,7 +17,7 @@ type params struct {
 	Param   map[string]string `help:"Parameters of the job file." placeholder:"NAME=VALUE;..."`
 }
 
-func job(p params) *sabot.Job { return yamljob.Load(p.JobFile, p.Param, nil, all.Connectors()...) }
+func job(p params) *sabot.Job { return sqljob.Load(p.JobFile, p.Param, nil, all.Connectors()...) }
 
 func main() {
 	lambda.Main(job, run.About[params]("Runs a job file."), run.Tracing[params](tracing.New))

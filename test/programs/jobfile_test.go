@@ -27,7 +27,7 @@ func TestJobFile(t *testing.T) {
 		t.Fatal(err)
 	}
 	j := newJob(t, "flights", pattern)
-	file, err := filepath.Abs("../../examples/flights/flights.yaml")
+	file, err := filepath.Abs("../../examples/flights/flights.sql")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -48,7 +48,7 @@ func TestJobFile(t *testing.T) {
 	coordinator := start(0, "coordinator", "--job-file", file, "--listen", addr, "--checkpoint", "200ms")
 	workers := []*exec.Cmd{start(1, "worker", "--example", "flights", "--coordinator", addr, "--rate", "20000"),
 		start(2, "worker", "--job-file", file, "--coordinator", addr, "--rate", "20000")}
-	other := filepath.Join(t.TempDir(), "other.yaml")
+	other := filepath.Join(t.TempDir(), "flights.sql")
 	b, err := os.ReadFile(file)
 	if err == nil {
 		err = os.WriteFile(other, bytes.ReplaceAll(b, []byte("max(delay)"), []byte("min(delay)")), 0o600)

@@ -23,7 +23,7 @@ func TestPackageForJobFiles(t *testing.T) {
 	if err := os.WriteFile(script, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	pack := exec.Command("make", "lambda", "FILES=examples/flights/flights.yaml "+script)
+	pack := exec.Command("make", "lambda", "FILES=examples/flights/flights.sql "+script)
 	pack.Dir = "../.."
 	if out, err := pack.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
@@ -33,7 +33,7 @@ func TestPackageForJobFiles(t *testing.T) {
 	}
 	unzip(t, name, j.dir)
 	b := newSandbox(t, filepath.Join(j.dir, "bootstrap"), time.Minute, []string{
-		"SABOT_BUCKET=" + j.bucket(), "SABOT_JOB_FILE=flights.yaml",
+		"SABOT_BUCKET=" + j.bucket(), "SABOT_JOB_FILE=flights.sql",
 		"SABOT_PARAM=input=" + j.input + ";output=" + j.output()})
 	b.cmd.Dir = j.dir // on Lambda, the folder of the package
 	b.start(t)

@@ -56,7 +56,7 @@ func TestHeavyPackagesAreOptIn(t *testing.T) {
 	mustNotLink(t, []string{"./run", "./sabottest", "./connectors/...", "./examples/..."},
 		"gocloud.dev", "cloud.google.com/go/storage", "cloud.google.com/go/auth", "github.com/Azure/",
 		module+"/objstore/gcs", module+"/objstore/azure")
-	packages := []string{"./run", "./sabottest", "./sqljob/...", "./internal/sql/...", "./internal/testutil/yamljob", "./examples/..."}
+	packages := []string{"./run", "./sabottest", "./sqljob/...", "./internal/sql/...", "./examples/..."}
 	connectors, _ := filepath.Glob("connectors/*/options.go")
 	if len(connectors) == 0 {
 		t.Fatal("found no connectors")
@@ -68,9 +68,9 @@ func TestHeavyPackagesAreOptIn(t *testing.T) {
 }
 
 // A job links a database or broker client only if it imports that connector, even if it is written
-// in SQL or YAML.
+// in SQL.
 func TestConnectorsAreOptIn(t *testing.T) {
-	packages := []string{"./run", "./sabottest", "./internal/sql/session", "./sqljob", "./sqljob/jobtest", "./internal/testutil/yamljob",
+	packages := []string{"./run", "./sabottest", "./internal/sql/session", "./sqljob", "./sqljob/jobtest",
 		"./examples/delays", "./examples/flights"}
 	mustNotLink(t, packages, "github.com/jackc/", "github.com/go-mysql-org/", "github.com/twmb/",
 		"github.com/aws/aws-sdk-go-v2/service/kinesis", "github.com/apache/iceberg-go", "github.com/substrait-io/")

@@ -9,7 +9,6 @@ import (
 	"github.com/sabot-stream/sabot/connectors/all"
 	"github.com/sabot-stream/sabot/examples"
 	_ "github.com/sabot-stream/sabot/internal/base/nosubstrait" // for a fast start
-	"github.com/sabot-stream/sabot/internal/testutil/yamljob"
 	"github.com/sabot-stream/sabot/lambda"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/azure"
@@ -17,6 +16,7 @@ import (
 	"github.com/sabot-stream/sabot/run"
 	"github.com/sabot-stream/sabot/run/querytab"
 	"github.com/sabot-stream/sabot/run/tracing"
+	"github.com/sabot-stream/sabot/sqljob"
 )
 
 // Flags select the job.
@@ -52,9 +52,9 @@ func (f Flags) Build() *sabot.Job {
 	case f.JobFile != "" && f.Example != "":
 		return invalidJob(errors.New("--job-file and --example both select a job: use one of them"))
 	case f.JobFile != "":
-		return yamljob.Load(f.JobFile, f.Param, Buckets(), all.Connectors()...)
+		return sqljob.Load(f.JobFile, f.Param, Buckets(), all.Connectors()...)
 	case f.Example == "flights":
-		return yamljob.Parse("flights.yaml", examples.Flights, f.Param)
+		return sqljob.Parse("flights.sql", examples.Flights, f.Param)
 	case f.Example != "":
 		return invalidJob(fmt.Errorf("unknown example %q: the only one is flights", f.Example))
 	}

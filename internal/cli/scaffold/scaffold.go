@@ -22,7 +22,6 @@ import (
 	"strings"
 	"text/template"
 
-	"github.com/sabot-stream/sabot/docs/reference"
 	"github.com/sabot-stream/sabot/internal/cli/survey"
 	"github.com/sabot-stream/sabot/internal/expr/strfunc"
 )
@@ -35,18 +34,16 @@ type Language string
 
 // The languages.
 const (
-	SQL  Language = "sql"
-	YAML Language = "yaml"
-	Go   Language = "go"
+	SQL Language = "sql"
+	Go  Language = "go"
 )
 
 // project is the data of the templates.
 type project struct {
 	Name     string
 	Language Language
-	Checkout string // relative to the project, with slashes; empty if there is none
-	Modules  string // the source of the Terraform modules, as seen from the folder terraform
-	Schema   string
+	Checkout string    // relative to the project, with slashes; empty if there is none
+	Modules  string    // the source of the Terraform modules, as seen from the folder terraform
 	Database *mirrored // nil unless the job is a mirror
 }
 
@@ -109,7 +106,6 @@ func newProject(dir string, language Language, checkout string) (project, error)
 		Name:     jobName(filepath.Base(dir)),
 		Language: language,
 		Modules:  module + "//terraform/modules",
-		Schema:   reference.JobFileSchema,
 	}
 	if err != nil || checkout == "" {
 		return p, err
@@ -176,11 +172,7 @@ func create(path string, content []byte) error {
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		return err
 	}
-	mode := fs.FileMode(0o644)
-	if filepath.Ext(path) == ".sh" {
-		mode = 0o755
-	}
-	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, mode)
+	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o644)
 	if err != nil {
 		return err
 	}

@@ -16,7 +16,8 @@ import (
 	"github.com/sabot-stream/sabot/run"
 )
 
-// Workspace runs the commands of a job file in a temporary folder, for which DIR stands.
+// Workspace runs the commands of a job in a temporary folder, for which DIR stands. The job is a
+// SQL script, or a Go job in the notation of package yamljob.
 type Workspace struct {
 	*testing.T
 	Dir, Text string
@@ -29,7 +30,7 @@ type Workspace struct {
 // Bucket returns the path or URL of the job's bucket.
 func (w *Workspace) Bucket() string { return cmp.Or(w.Remote, w.Dir+"/bucket") }
 
-// NewWorkspace returns a workspace for a job file named j, with input files by their paths. It makes
+// NewWorkspace returns a workspace for a Go job named j, with input files by their paths. It makes
 // the test parallel.
 func NewWorkspace(t *testing.T, job string, files map[string]string) *Workspace {
 	t.Parallel()
@@ -53,9 +54,9 @@ func (w *Workspace) Edit(from, to string) { w.Text = strings.Replace(w.Text, fro
 
 // Job compiles the current text.
 func (w *Workspace) Job() *sabot.Job {
-	name := "job.yaml"
-	if strings.HasPrefix(w.Text, "create ") {
-		name = "j.sql"
+	name := "j.sql"
+	if strings.HasPrefix(w.Text, "job:") {
+		name = "job.yaml"
 	}
 	return yamljob.Parse(name, []byte(strings.ReplaceAll(w.Text, "DIR", w.Dir)), nil, w.Connectors...)
 }

@@ -20,7 +20,7 @@ import (
 // [sqljob.Parse]. The file can name the given connectors, such as all.Connectors(), besides file,
 // stdout, tick and view, which are built in.
 func Parse(name string, content []byte, params map[string]string, connectors ...option.Connector) *sabot.Job {
-	if strings.HasSuffix(name, ".sql") || sqljob.IsScript(string(content)) {
+	if strings.HasSuffix(name, ".sql") {
 		return sqljob.Parse(name, string(content), params, connectors...)
 	}
 	r := reader{

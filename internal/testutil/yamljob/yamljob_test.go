@@ -1,11 +1,7 @@
 package yamljob_test
 
 import (
-	"bytes"
-	"context"
 	"encoding/json"
-	"os"
-	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -18,12 +14,9 @@ import (
 	"github.com/sabot-stream/sabot/connectors/all"
 	"github.com/sabot-stream/sabot/connectors/file"
 	"github.com/sabot-stream/sabot/connectors/stdout"
-	"github.com/sabot-stream/sabot/examples"
 	"github.com/sabot-stream/sabot/internal/plan/outline"
 	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
 	"github.com/sabot-stream/sabot/internal/testutil/yamljob"
-	"github.com/sabot-stream/sabot/objstore"
-	"github.com/sabot-stream/sabot/objstore/mem"
 )
 
 func planOf(t *testing.T, job *sabot.Job) string {
@@ -36,26 +29,11 @@ func planOf(t *testing.T, job *sabot.Job) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// A job file has the integer literals and the sums of SQL, and Go has its own.
+	// A job has the integer literals and the sums of SQL, and Go has its own.
 	return sqlTypes.ReplaceAllString(string(b), "")
 }
 
 var sqlTypes = regexp.MustCompile(`,\s*"(exact|narrow)": true`)
-
-// The example job file defines the same job as the Go program.
-func TestFlights(t *testing.T) {
-	job := sabot.NewJob("flights")
-	job.Source("flights", file.Source{URL: "in.csv"}, sabot.EventTime("date", sabot.MaxDelay(time.Minute), sabot.Ordered())).
-		KeyBy("origin").Window(sabot.Tumbling(time.Hour)).
-		Aggregate("hourly", sabot.Count().As("flights"), sabot.Avg("delay").As("avg_delay"),
-			sabot.Max("delay").As("max_delay")).
-		Sink("parquet", file.Sink{URL: "out/flights", Format: file.Parquet})
-	text := bytes.Replace(examples.Flights, []byte("::float8"), nil, 1) // Go's mean is a float without a cast
-	got := planOf(t, yamljob.Parse("flights.yaml", text, map[string]string{"input": "in.csv"}, all.Connectors()...))
-	if d := cmp.Diff(planOf(t, job), got); d != "" {
-		t.Error(d)
-	}
-}
 
 const everything = `
 job: all
@@ -218,33 +196,9 @@ func TestMistakesNameTheirLine(t *testing.T) {
 	}
 }
 
-func TestLoad(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "f.yaml")
-	if _, err := yamljob.Load(path, nil, nil).Plan(); err == nil || !strings.Contains(err.Error(), "read the job file") {
-		t.Errorf("a missing file: error %v, want one of reading it", err)
-	}
-	if err := os.WriteFile(path, examples.Flights, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := yamljob.Load(path, nil, nil).Plan(); err != nil {
-		t.Error(err)
-	}
-	bucket := mem.New()
-	if err := bucket.Put(t.Context(), "jobs/f.yaml", examples.Flights); err != nil {
-		t.Fatal(err)
-	}
-	store := objstore.Scheme{Name: "test", Open: func(context.Context, objstore.Location) (objstore.Bucket, error) {
-		return bucket, nil
-	}}
-	if _, err := yamljob.Load("test://b/jobs/f.yaml", nil, []objstore.Scheme{store}).Plan(); err != nil {
-		t.Errorf("load the job file from a bucket: %v", err)
-	}
-}
-
 // Any content gives a plan or an Invalid error, and never a panic.
 func FuzzParse(f *testing.F) {
 	f.Add(everything)
-	f.Add(string(examples.Flights))
 	f.Add("a: &a [*a]\njob: *a")
 	f.Fuzz(func(t *testing.T, s string) {
 		if _, err := yamljob.Parse("f.yaml", []byte(s), nil, all.Connectors()...).Plan(); err != nil && sabot.KindOf(err) != sabot.Invalid {

@@ -10,33 +10,31 @@ import (
 
 var connectorsIntro = strings.ReplaceAll(`# Connector options
 
-Every option of the sources, sinks and message formats. A dot stands for nesting: ´csv.comma´ is
-´csv: {comma: ";"}´ in a [job file](jobfile.md), and ´csv.comma = ';'´ in the ´WITH´ clause of a
+Every option of the sources, sinks and message formats. They go into the ´WITH´ clause of a
 [SQL table](../write/sqljobs.md). In Go, the options are fields of the connector's ´Source´ and ´Sink´.
 
 | type | values |
 |---|---|
 | duration | ´500ms´, ´90s´, ´1h30m´ or ´7d´ |
-| list of strings | ´[a, b]´, or a single value; ´ARRAY['a', 'b']´ in SQL |
-| columns | names with their types, such as ´{id: int64, tags: [string]}´; for ´columns´, SQL uses the table's column list |
-| format | a [message format](#message-formats): ´json´, or with options ´{csv: {comma: ";"}}´ |
-
-For completion in an editor, copy [jobfile.schema.json](jobfile.schema.json) next to a job file, and start the file
-with ´# yaml-language-server: $schema=jobfile.schema.json´. ´sabot init --language yaml´ does both.
+| list of strings | ´ARRAY['a', 'b']´, or a single value |
+| mapping, options | one option for each entry, with its name after a dot, as in ´csv.comma = ';'´ |
+| columns | a type for each name, as in ´partitions.dt = 'date'´; the table's column list sets ´columns´ |
+| format | a [message format](#message-formats), as in ´format = 'json'´, or its options, as in ´format.csv.comma = ';'´ |
 `, "´", "`")
 
 func (c catalog) page() string {
 	var b strings.Builder
 	b.WriteString(generated + connectorsIntro)
-	section(&b, "## Every source", "In a job file, these options go beside the connector, not inside it. "+
-		"So does [`then`](../connectors/files.md#backfill-from-files-then-go-live), which names the input that follows.",
+	section(&b, "## Every source", "A table's `WATERMARK` sets the column and the delay of `event_time`. "+
+		"The options below [`then`](../connectors/files.md#backfill-from-files-then-go-live) "+
+		"describe the input that follows.",
 		option{options: c.everySource})
-	b.WriteString("\nSQL also has [`id_column` and `id_retention`](../connectors/python.md#queues), which drop repeated rows.\n")
-	section(&b, "## Every sink", "These options go inside the connector, with its own.", option{options: c.everySink})
-	section(&b, "## Every mirror", "These options go beside `from` and `to`, or into the `WITH` clause of "+
-		"[`CREATE MIRROR`](../write/mirrors.md). `from` is a database, and `to` is one of these sinks, without `key`: "+
+	b.WriteString("\nA source also takes [`id_column` and `id_retention`](../connectors/python.md#queues), which drop repeated rows.\n")
+	section(&b, "## Every sink", "", option{options: c.everySink})
+	section(&b, "## Every mirror", "These options go into the `WITH` clause of "+
+		"[`CREATE MIRROR`](../write/mirrors.md). `FROM` is a database, and `TO` is one of these sinks, without `key`: "+
 		strings.Join(c.mirroring, ", ")+".", option{options: c.everyMirror})
-	section(&b, "## Tables of a mirror", "Only SQL and Go have [these options](../write/mirrors.md#keep-deleted-rows). They go "+
+	section(&b, "## Tables of a mirror", "[These options](../write/mirrors.md#keep-deleted-rows) go "+
 		"into the `WITH` clause of `CREATE MIRROR`, or of its `FOR TABLES`.", option{options: c.mirrorChanges})
 
 	type titled struct {
@@ -46,12 +44,6 @@ func (c catalog) page() string {
 	var all []titled
 	for _, o := range c.sources {
 		all = append(all, titled{o.name + " source", "", o})
-	}
-	for _, o := range c.sqlSources {
-		all = append(all, titled{o.name + " source", "Only SQL has this connector.", o})
-	}
-	for _, o := range c.sqlSinks {
-		all = append(all, titled{o.name + " sink", "Only SQL has this connector.", o})
 	}
 	for _, o := range c.databases {
 		all = append(all, titled{o.name + " database", "The source of a mirror.", o})

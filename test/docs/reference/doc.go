@@ -1,5 +1,5 @@
-// Package reference generates the lists of connector options and functions, and the JSON Schema of
-// job files, in docs/reference. Its tests fail if a file is stale, and rewrite it with -update.
+// Package reference generates the lists of connector options and functions in docs/reference.
+// Its tests fail if a file is stale, and rewrite it with -update.
 //
 // The generator reads the source code, so programs carry no documentation strings. An option's type
 // follows from its destination in option.Fields, or from the methods of option.Value that its

@@ -51,25 +51,13 @@ type option struct {
 	options       []option
 }
 
-// catalog lists all that a job file or SQL can configure.
+// catalog lists all that SQL can configure.
 type catalog struct {
 	sources, sinks, formats []option
 	everySource, everySink  []option
-	sqlSources, sqlSinks    []option
 	databases, everyMirror  []option
 	mirrorChanges           []option
 	mirroring               []string // the names of the connectors whose Sink is a connectors.MirrorSink
-}
-
-// mirrorSinks returns the sinks that a mirror accepts, without their keys.
-func (c catalog) mirrorSinks() (sinks []option) {
-	for _, o := range c.sinks {
-		if slices.Contains(c.mirroring, o.name) {
-			o.options = slices.DeleteFunc(slices.Clone(o.options), func(o option) bool { return o.name == "key" })
-			sinks = append(sinks, o)
-		}
-	}
-	return sinks
 }
 
 func (s *source) catalog() (c catalog) {
@@ -80,15 +68,17 @@ func (s *source) catalog() (c catalog) {
 		c.sinks = append(c.sinks, roles["Sink"]...)
 		c.databases = append(c.databases, roles["Database"]...)
 	}
-	c.sqlSources = s.connector(s.declaration("connectors/nexmark", "Connector"))["Source"]
-	python := s.connector(s.declaration("connectors/python", "Connector"))
-	c.sqlSources, c.sqlSinks = append(c.sqlSources, python["Source"]...), python["Sink"]
 	c.everyMirror = s.describe("mirror", s.declaration(frontend, "MirrorFields").Body).options
 	c.mirrorChanges = s.describe("mirror", s.declaration(frontend, "MirrorChangeFields").Body).options
 	for _, o := range c.sinks {
 		if s.hasMethod("connectors/"+o.name, "Sink", "Mirroring") {
 			c.mirroring = append(c.mirroring, o.name)
 		}
+	}
+	for _, pkg := range []string{"connectors/nexmark", "connectors/python"} { // built into SQL
+		roles := s.connector(s.declaration(pkg, "Connector"))
+		c.sources = append(c.sources, roles["Source"]...)
+		c.sinks = append(c.sinks, roles["Sink"]...)
 	}
 	c.formats = s.formats()
 	eventTime := s.declaration(frontend, "DecodeEventTime")
@@ -269,7 +259,7 @@ func (s *source) entries(elements []ast.Expr) (options []option) {
 		}
 		o.meaning = sentence(cmp.Or(s.commentAbove(e), s.fieldComment(field, siblings)))
 		if o.meaning == "" || goSpecific.MatchString(o.meaning) {
-			s.t.Errorf("%s: %s means %q: describe it for job files in a comment above its entry",
+			s.t.Errorf("%s: %s means %q: describe it for SQL in a comment above its entry",
 				s.fset.Position(e.Pos()), o.name, o.meaning)
 		}
 		options = append(options, o)

@@ -26,9 +26,8 @@ func TestReferenceIsCurrent(t *testing.T) {
 	s := load(t)
 	c := s.catalog()
 	for name, text := range map[string]string{
-		"connectors.md":       c.page(),
-		"functions.md":        s.functionsPage(),
-		"jobfile.schema.json": c.schema(t),
+		"connectors.md": c.page(),
+		"functions.md":  s.functionsPage(),
 	} {
 		path := filepath.Join("../../../docs/reference", name)
 		if *update {
@@ -73,7 +72,7 @@ func load(t *testing.T) *source {
 		comments: map[token.Position]string{},
 	}
 	loaded, err := packages.Load(&packages.Config{Mode: packages.LoadSyntax, Dir: "../../..", Fset: s.fset},
-		"./connectors/...", "./formats/...", "./internal/base/oauth", "./internal/sql/frontend", "./internal/testutil/yamljob",
+		"./connectors/...", "./formats/...", "./internal/base/oauth", "./internal/sql/frontend",
 		"./internal/expr/kernel", "./internal/sql/binder")
 	if err != nil || packages.PrintErrors(loaded) > 0 {
 		t.Fatalf("load the source code: %v", err)

@@ -20,12 +20,12 @@ import (
 	"github.com/sabot-stream/sabot/internal/control/health"
 	"github.com/sabot-stream/sabot/internal/storage/deadletter"
 	"github.com/sabot-stream/sabot/internal/testutil/runtest"
-	"github.com/sabot-stream/sabot/internal/testutil/yamljob"
 	"github.com/sabot-stream/sabot/internal/web"
 	"github.com/sabot-stream/sabot/internal/worker"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/mem"
 	"github.com/sabot-stream/sabot/run"
+	"github.com/sabot-stream/sabot/sqljob"
 )
 
 // healthRig runs a job over a watched folder in short runs, and reads its page from the bucket.
@@ -217,9 +217,8 @@ func TestFewBadRecordsAreAProblem(t *testing.T) {
 
 func TestJobFileWithoutNameStoresNoFailure(t *testing.T) {
 	for _, job := range []*sabot.Job{
-		yamljob.Load(filepath.Join(t.TempDir(), "missing.yaml"), nil, nil),
-		yamljob.Parse("job.yaml", []byte("job: ["), nil),
-		yamljob.Parse("job.yaml", []byte("sources: {}"), nil),
+		sqljob.Load(filepath.Join(t.TempDir(), "missing.sql"), nil, nil),
+		sqljob.Load("job.yaml", nil, nil),
 	} {
 		for _, as := range []string{"", "named"} {
 			bucket := mem.New()
