@@ -19,7 +19,7 @@ func Connector(avro formats.Container) option.Connector {
 }
 
 func (s Source) decode(v option.Value) connectors.Source {
-	v.Shorthand("url").Decode(option.Fields{
+	v.Decode(option.Fields{
 		"url":     &s.URL,
 		"format":  (*string)(&s.Format),
 		"records": &s.Records,
@@ -75,7 +75,7 @@ func positiveDuration(to *time.Duration) func(option.Value) {
 }
 
 func (s Sink) decode(v option.Value) option.Sink {
-	v.Shorthand("url").Decode(option.Fields{
+	v.Decode(option.Fields{
 		"url":    &s.URL,
 		"format": (*string)(&s.Format),
 		// The columns that are stored in folder names, such as region=eu, instead of in the files.

@@ -37,7 +37,7 @@ func (t *Table) decode(v option.Value, glue Catalog, fields option.Fields) {
 			v.Decode(service.OAuth.Options())
 		},
 	})
-	v.Shorthand("url").Decode(fields)
+	v.Decode(fields)
 	switch name := service.URL; {
 	case strings.HasPrefix(name, "http://"), strings.HasPrefix(name, "https://"):
 		t.Catalog = service
@@ -82,7 +82,7 @@ func decodeSink(v option.Value, glue Catalog) option.Sink {
 		// The columns that identify a row. With a key, the table holds one current row for each.
 		"key":          &s.Key,
 		"create":       &s.Create,
-		"partition_by": func(v option.Value) { s.PartitionBy = joinCalls(v.Strings()) },
+		"partition_by": &s.PartitionBy,
 		"roll_age":     &s.RollAge,
 		"roll_bytes":   &s.RollBytes,
 		// Whether the sink compacts files and expires snapshots. Defaults to true if Sabot has created the
@@ -91,16 +91,4 @@ func decodeSink(v option.Value, glue Catalog) option.Sink {
 		"keep_snapshots": &s.KeepSnapshots,
 	})
 	return option.Sink{Committed: s}
-}
-
-// joinCalls undoes the split of bucket(16, id) at its comma in a list of YAML.
-func joinCalls(terms []string) (joined []string) {
-	for _, term := range terms {
-		if last := len(joined) - 1; last >= 0 && strings.Count(joined[last], "(") > strings.Count(joined[last], ")") {
-			joined[last] += ", " + term
-		} else {
-			joined = append(joined, term)
-		}
-	}
-	return joined
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/plan"
 )
 
-// jobFile returns a job file that reads t, and u if it mentions that. The other sections follow its operators.
+// jobFile returns a YAML job that reads t, and u if it mentions that. The other sections follow its operators.
 func jobFile(lines ...string) string {
 	body := strings.Join(lines, "\n  ")
 	sources := "  t: {inert: {at: t}, event_time: {column: at}}\n"

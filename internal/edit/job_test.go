@@ -122,7 +122,7 @@ func (j *job) catchUp(m *pb.Manifest) {
 	j.manifest = m
 }
 
-// compile plans a script or a job file as the next start would.
+// compile plans a script or a YAML job as the next start would.
 func (j *job) compile(program string) (*planner.Graph, edit.Facts) {
 	j.t.Helper()
 	file := "job.sql"

@@ -7,9 +7,6 @@ import (
 	"github.com/sabot-stream/sabot/internal/plan"
 )
 
-// ParseSortKey parses one item of ORDER BY, such as "amount desc nulls last".
-func ParseSortKey(source string) (SortKey, error) { return parseAll(source, (*parser).sortKey) }
-
 // call parses a function call with its clauses.
 func (p *parser) call() Expr {
 	builtIn := p.at >= 2 && p.tokens[p.at-2].key == "pg_catalog" && p.tokens[p.at-1].key == "."

@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// jobFileEdits lets TestRandomEdits edit a job file. Postgres still answers the queries in SQL.
+// jobFileEdits lets TestRandomEdits edit a YAML job. Postgres still answers the queries in SQL.
 var jobFileEdits = editLanguage{name: "yaml", shortTrial: 3, write: writeJobFile}
 
 // operatorsOf translates each query of TestRandomEdits. The operator OUT has the rows, and stands
@@ -100,7 +100,7 @@ func writeJobFile(versions map[string]string, folder string) string {
 	text.WriteString("job: meters\nparams: {PGURL: ''}\nsources:\n")
 	for _, table := range []string{"orders", "kinds", "writes"} {
 		readsTable := func(query string) bool { return strings.Contains(operatorsOf[query], table) }
-		if !slices.ContainsFunc(slices.Collect(maps.Values(versions)), readsTable) { // a job file rejects unused sources
+		if !slices.ContainsFunc(slices.Collect(maps.Values(versions)), readsTable) { // a YAML job rejects unused sources
 			continue
 		}
 		fmt.Fprintf(&text, "  %s: {postgres: {url: '${PGURL}', table: %[1]s, create: true}}\n", table)

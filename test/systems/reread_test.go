@@ -12,7 +12,7 @@ import (
 	"github.com/sabot-stream/sabot/view"
 )
 
-// newTotals runs a job file whose view and table aggregate a folder.
+// newTotals runs a YAML job whose view and table aggregate a folder.
 func newTotals(t *testing.T) *runtest.Changing {
 	w := newWorkspace(t, `sources: {in: {file: {url: DIR/in, columns: {k: string, n: int64}, watch: 1s}}}
 operators: {sums: {from: in, key_by: [k], aggregate: {total: max(n)}}}

@@ -262,29 +262,6 @@ func (b *Binder) CheckFunction(f *Function) (err error) {
 	return nil
 }
 
-// Expand inlines a call whose arguments have no types yet, as in a job file. They are cast to those of the
-// parameters.
-func (b *Binder) Expand(f *Function, args []plan.Expr) (_ plan.Expr, err error) {
-	defer parser.Catch(&err)
-	v, values := invocation{f, f, make([]plan.Expr, len(f.Parameters))}, map[string]plan.Expr{}
-	for i, arg := range args {
-		t := b.declaredType(f.Parameters[i].Type)
-		if t == nil {
-			b.unsupported(f.Parameters[i].Type, "outside of SQL, a parameter of this type")
-		}
-		v.args[i] = arg
-		if arg.Op != plan.OpLit {
-			v.args[i] = plan.Col(b.New("argument", t))
-			values[v.args[i].Column] = plan.Cast(arg, t)
-		}
-	}
-	const what = "outside of SQL, an aggregate, or a function with a subquery or the clock"
-	if f.Aggregate != nil {
-		b.unsupported(f, what)
-	}
-	return b.withValues(f, what, b.newBlock(f, algebra.Unit(), &scope{}).invoke(v), values), nil
-}
-
 // withValues replaces all columns of e. If one has no value, it reports an unsupported feature.
 func (b *Binder) withValues(at node, feature string, e plan.Expr, values map[string]plan.Expr) plan.Expr {
 	return algebra.Rewrite(e, func(e plan.Expr) (plan.Expr, bool) {

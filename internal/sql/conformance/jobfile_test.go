@@ -20,7 +20,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/worker/inline"
 )
 
-// scalarSelect is a query that one operator of a job file can express.
+// scalarSelect is a query that one operator of a YAML job can express.
 type scalarSelect struct {
 	table   string // empty: there is no FROM
 	columns []string
@@ -96,11 +96,11 @@ func (s scalarSelect) jobFile() []byte {
 	return append(text, "sinks:\n  output: {from: result, stdout: {}}\n"...)
 }
 
-// runAsJob runs a query as a job file, if it has only scalar expressions over one table.
+// runAsJob runs a query as a YAML job, if it has only scalar expressions over one table.
 func (p *replayer) runAsJob(query string) (_ outcome, isScalar bool) {
 	s, ok := parseScalarSelect(query)
 	_, zone, _ := p.session.Settings.Get("timezone") // the setting exists
-	if !ok || zone != "UTC" {                        // a job file has no session time zone
+	if !ok || zone != "UTC" {                        // a YAML job has no session time zone
 		return outcome{}, false
 	}
 	scan := "select true as unit"

@@ -92,7 +92,7 @@ func checkMarkers(t *testing.T, records []*slt.Record, found map[*slt.Record][]s
 
 // replayer runs one file in Sabot.
 type replayer struct {
-	hasFunctions bool // the session has user-defined functions, which the job files lack
+	hasFunctions bool // the session has user-defined functions, which the YAML jobs lack
 
 	t       *testing.T
 	session *session.Session

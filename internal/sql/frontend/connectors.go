@@ -36,26 +36,6 @@ func (list Connectors) Find(name string) (option.Connector, bool) {
 	return option.Connector{}, false
 }
 
-// SourceNames returns the names of the connectors that can read.
-func (list Connectors) SourceNames() (names []string) {
-	for _, c := range list {
-		if c.Source != nil {
-			names = append(names, c.Name)
-		}
-	}
-	return names
-}
-
-// SinkNames returns the names of the connectors that can write.
-func (list Connectors) SinkNames() (names []string) {
-	for _, c := range list {
-		if c.Sink != nil {
-			names = append(names, c.Name)
-		}
-	}
-	return names
-}
-
 // optIn names the connectors of package all that are not built in. This package must not import them.
 var optIn = []string{"http", "iceberg", "kafka", "kinesis", "mysql", "postgres"}
 

@@ -106,8 +106,8 @@ func DecodeEventTime(v option.Value) (t EventTime) {
 	return t
 }
 
-// ThenClock is the suffix of an idle timeout after which the watermark follows the clock.
-const ThenClock = " then clock"
+// thenClock is the suffix of an idle timeout after which the watermark follows the clock.
+const thenClock = " then clock"
 
 // decodeIdle decodes the text of the option event_time.idle.
 func (t *EventTime) decodeIdle(v option.Value, text string) {
@@ -115,7 +115,7 @@ func (t *EventTime) decodeIdle(v option.Value, text string) {
 		t.watermarks.Idle = plan.NeverIdle
 		return
 	}
-	text, followsClock := strings.CutSuffix(text, ThenClock)
+	text, followsClock := strings.CutSuffix(text, thenClock)
 	timeout, err := parser.Duration(text)
 	switch {
 	case err != nil:

@@ -17,7 +17,7 @@ import (
 	"github.com/sabot-stream/sabot/run"
 )
 
-// CSVJob is a job file that is run repeatedly. Its sources are CSV files with the columns at, k and v.
+// CSVJob is a YAML job that is run repeatedly. Its sources are CSV files with the columns at, k and v.
 // It publishes the changes of the operator r.
 type CSVJob struct {
 	t         *testing.T

@@ -2,7 +2,7 @@
 //
 // A [Cluster] runs a coordinator and workers over a bucket in memory, and can kill or freeze each of
 // them. [Metering] is a source for it, and a [Ledger] compares what the job publishes with brute
-// force. A [Workspace] runs the commands of a job file or a SQL script in a temporary folder.
+// force. A [Workspace] runs the commands of a YAML job or a SQL script in a temporary folder.
 //
 // The package imports no connector that needs a client library, so that the unit tier can use it.
 package runtest

@@ -19,7 +19,7 @@ var integrationOnly = []string{
 	"formats/internal/schemas", "formats/jsonschema", "formats/protobuf", "formats/registry/...",
 	"internal/base/nosubstrait", "objstore/azure", "objstore/gcs", "run/tracing",
 
-	// Job files, the test tools for users, and queries from outside a job.
+	// Whole jobs of the Go builder, the test tools for users, and queries from outside a job.
 	"internal/testutil/yamljob", "sabottest", "sqljob/jobtest", "internal/sql/server", "test/sql/queries",
 
 	// The rules for the repository, which run beside lint.

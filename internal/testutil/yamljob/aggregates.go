@@ -13,7 +13,6 @@ import (
 	"github.com/sabot-stream/sabot/internal/operators/aggfunc"
 	"github.com/sabot-stream/sabot/internal/parser"
 	"github.com/sabot-stream/sabot/internal/plan"
-	"github.com/sabot-stream/sabot/sqljob"
 )
 
 // aggregates parses the {name: expression} mapping of "aggregate".
@@ -43,13 +42,13 @@ func (r *reader) aggregates(n *yaml.Node) (out aggregates) {
 type aggregateLowering struct {
 	computed  []plan.Expr // arguments that are not columns, named by their source text
 	calls     int
-	functions *sqljob.Library
+	functions functions
 
 	inner, outer parser.Lowering // for the current column, inside and outside of aggregates
 }
 
 func (l *aggregateLowering) result(source string) (plan.Agg, error) {
-	tree, err := parser.ParseAggregate(source)
+	tree, err := parser.ParseExpr(source)
 	if err != nil {
 		return plan.Agg{}, err
 	}
@@ -59,10 +58,7 @@ func (l *aggregateLowering) result(source string) (plan.Agg, error) {
 	if e.Agg != nil {
 		return *e.Agg, err
 	}
-	if err == nil {
-		e, err = l.functions.Expand(e)
-	}
-	return sabot.Compute(e), err
+	return sabot.Compute(l.functions.expand(e)), err
 }
 
 // onCalls restricts an interceptor to function calls.
@@ -174,9 +170,7 @@ func (l *aggregateLowering) argument(a *plan.Agg, p aggfunc.Parameter, arg parse
 // column returns the name of the column that holds an argument.
 func (l *aggregateLowering) column(arg parser.Expr) (string, error) {
 	e, err := l.inner.Lower(arg)
-	if err == nil {
-		e, err = l.functions.Expand(e)
-	}
+	e = l.functions.expand(e)
 	if err != nil || e.Op == plan.OpCol {
 		return e.Column, err
 	}

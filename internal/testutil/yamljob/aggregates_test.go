@@ -24,7 +24,7 @@ operators:
       orders: count()
       cents: sum(cents)
       shops: count(distinct shop)
-      dear: sum(cents) where cents > 100
+      dear: sum(cents) filter (where cents > 100)
       cheap: count(*) filter (where cents < 10)
       spread: stddev(cents)
       dearest: arg_max(shop, cents)
@@ -38,7 +38,7 @@ sinks:
   screen: {from: total, stdout: {}}
 `
 
-// Without a window, a job file defines running aggregates, also over the results of others.
+// Without a window, a job defines running aggregates, also over the results of others.
 func TestRunningAggregates(t *testing.T) {
 	job := sabot.NewJob("spending")
 	orders := job.Source("orders", file.Source{URL: "o.csv"}, sabot.EventTime("at"))

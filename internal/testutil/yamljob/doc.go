@@ -1,12 +1,10 @@
-// Package yamljob compiles YAML job files into calls of the job builder. docs/reference/jobfile.md is the
-// language reference.
+// Package yamljob is a notation for tests of the Go job builder. It compiles YAML into the calls
+// that a Go program would make, so that a test can store a job as data, and edit it as text:
 //
 //	job: flights
-//	params:
-//	  input: testdata/flights.parquet
 //	sources:
 //	  flights:
-//	    file: {url: "${input}"}
+//	    file: {url: flights.parquet}
 //	    event_time: {column: date, max_delay: 1m}
 //	operators:
 //	  hourly:
@@ -18,15 +16,9 @@
 //	sinks:
 //	  parquet: {from: hourly, file: {url: out/flights, format: parquet}}
 //
-// After parameter substitution, one pass over the YAML tree adds sources, operators and sinks in
-// file order. An input must be defined before its use, so the graph has no cycles. Errors do not
-// stop the pass: each is recorded with its line, a placeholder replaces the faulty part, and the
-// job's Plan method reports them together.
+// An operator must come after its inputs. Connectors take the options that they have in SQL, and
+// expressions have the syntax and the types of SQL. The error for an unknown key lists the valid
+// ones, and the tests of this package show each operator.
 //
-// Connectors decode their own options (see package option). State is stored under operator names,
-// so renaming an operator loses its state. Process functions need a job written in Go.
-//
-// The package makes the same calls as a Go program, so checks, messages and fingerprints come from
-// the engine, and a job can move between YAML and Go if its plan stays the same. Every process
-// needs the file: a stored plan cannot run by itself, because it omits the settings of connectors.
+// No program reads this notation. Write a test in SQL unless it is about jobs in Go.
 package yamljob

@@ -1,8 +1,11 @@
 package yamljob
 
 import (
+	"bytes"
+	"errors"
 	"regexp"
 	"strings"
+	"unicode/utf8"
 
 	"go.yaml.in/yaml/v3"
 )
@@ -28,9 +31,24 @@ var (
 	spacedComma  = regexp.MustCompile(` *` + string(rune(argumentComma)) + ` *`)
 )
 
+// parse parses a YAML document in which expressions need no quotes.
+func parse(content []byte) (*yaml.Node, error) {
+	doc := &yaml.Node{}
+	canMask := utf8.Valid(content) && !bytes.ContainsFunc(content, isMask)
+	if canMask && yaml.Unmarshal([]byte(maskExpressions(string(content))), doc) == nil {
+		unmask(doc)
+	} else if err := yaml.Unmarshal(content, doc); err != nil { // masking may have hidden real syntax
+		return nil, err
+	}
+	if len(doc.Content) == 0 {
+		return nil, errors.New("the file is empty")
+	}
+	return doc, nil
+}
+
 func isMask(r rune) bool { return r >= maskBase && r <= argumentComma }
 
-// maskExpressions returns a job file in which unquoted expressions are valid plain scalars.
+// maskExpressions returns a job in which unquoted expressions are valid plain scalars.
 func maskExpressions(content string) string {
 	var out strings.Builder
 	inScalar := false

@@ -34,7 +34,7 @@ func TestUnquotedExpressions(t *testing.T) {
 		if err := yaml.Unmarshal([]byte(standard), &want); err != nil {
 			t.Fatal(err)
 		}
-		doc, _, err := parse([]byte(text))
+		doc, err := parse([]byte(text))
 		if err == nil {
 			err = doc.Decode(&got)
 		}

@@ -29,7 +29,7 @@ func TestNamesAndPaths(t *testing.T) {
 	for i, c := range [][2]string{
 		{`{from: s, filter: "user"::text != '' and ID = '1', select: [id, user.id, user.hometown, a.b]}`,
 			`{"id":1,"user.id":7,"homeTown":"Oslo","a.b":1}`},
-		{`{from: s, key_by: [user.homeTown], aggregate: {n: sum(N), u: max(user.id) where tags[1] in ('x', 'q')}}`,
+		{`{from: s, key_by: [user.homeTown], aggregate: {n: sum(N), u: max(user.id) filter (where tags[1] in ('x', 'q'))}}`,
 			`{"homeTown":"Oslo","n":5,"u":7} {"homeTown":"Rome","n":2,"u":null}`},
 		{`{from: s, key_by: [user.id], aggregate: {ids: sum(id)}}`, `{"user.id":7,"ids":3} {"user.id":1,"ids":3}`},
 		{`{from: s, filter: id < 3, key_by: {town: user."homeTown"}, window: {tumbling: 1h}, aggregate: {n: count()}}`,

@@ -10,7 +10,7 @@ job: nulls
 sources: {in: {file: {url: DIR/in.csv}}}
 operators:
   none: {from: in, select: {id: id, x: null}}
-  counts: {from: none, aggregate: {rows: count(), values: count(x), different: count(distinct x), empty: count() where x is null}}
+  counts: {from: none, aggregate: {rows: count(), values: count(x), different: count(distinct x), empty: count() filter (where x is null)}}
   pairs: {join: {a: none, b: none}, on: x, select: {a: a.id, b: b.id}}
 sinks:
   out: {from: counts, file: {url: DIR/out, format: jsonl, final: true}}

@@ -62,7 +62,7 @@ func TestOptionErrors(t *testing.T) {
 		sink + "kafka: &k {tls: {ca: *k}}":             "j.yaml:6: ca must be a single value",
 		sink + "kafka: {partitions: 2}":                "add create = true",
 		sink + "kafka: {immediate: true}\n  file: out": "j.yaml:4: the sink has both file and kafka",
-		sink + "http: u":                             "http must be a mapping",
+		sink + "http: [u]":                             "http must be a mapping",
 		sink + "http: {rows: 0}":                       "rows must be a positive number",
 		sink + "http: {format: {avr: {}}}":             `(did you mean "avro"?)`,
 		sink + "http: {format: {json: {a: b}}}":        `json cannot have the key "a"`,

@@ -1,6 +1,7 @@
 package yamljob
 
 import (
+	"errors"
 	"slices"
 	"strconv"
 	"strings"
@@ -129,10 +130,16 @@ func (r *reader) orders(n *yaml.Node) (out []sabot.Order) {
 // order parses one sort key. Its text is the column's name, so a column unit-price wins over the
 // subtraction.
 func order(text string) (sabot.Order, error) {
-	key, err := parser.ParseSortKey(text)
+	text = "f(0 order by " + text + ")" // the parser reads sort keys only as part of an expression
+	tree, err := parser.ParseExpr(text)
 	if err != nil {
 		return sabot.Order{}, err
 	}
+	call, ok := tree.(*parser.Call)
+	if !ok || len(call.OrderBy) != 1 {
+		return sabot.Order{}, errors.New("expected one sort key")
+	}
+	key := call.OrderBy[0]
 	o := sabot.Order{Column: key.Expr.Pos().In(text), Descending: key.Descending, NullsFirst: key.NullsFirst}
 	e, err := (&parser.Lowering{Source: text}).Lower(key.Expr)
 	if e.Op == plan.OpCol {

@@ -124,8 +124,6 @@ func TestMistakesInChoices(t *testing.T) {
 		`{from: in, key_by: [a], top: {n: 3, by: [b up]}}`:            `"b up" is not a column with a direction`,
 		`{from: in, key_by: [a], dedupe: {by: [a]}}`:                  `dedupe names its key itself`,
 		`{from: in, dedupe: {keep: last}}`:                            `dedupe needs the columns`,
-		`{from: in, group_by: a, aggregate: {n: count()}}`:            `"group_by" (use key_by)`,
-		`{from: in, aggregate: {n: count()}, having: n > 1}`:          `"having" (use filter in the next operator)`,
 		`{from: in, key_by: {upper(a)}, aggregate: {n: count()}}`:     `write key_by: {name: upper(a)}`,
 		`{from: in, dedupe: {by: [a], keep: all}}`:                    `unknown keep "all"`,
 		`{from: in, key_by: [a], top: {n: 3}, window: {session: 1m}}`: `use one operator for top`,

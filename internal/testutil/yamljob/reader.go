@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"go.yaml.in/yaml/v3"
@@ -16,12 +15,11 @@ import (
 	"github.com/sabot-stream/sabot/internal/parser"
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/sql/frontend"
-	"github.com/sabot-stream/sabot/sqljob"
 )
 
-// reader compiles one job file.
+// reader compiles one job.
 type reader struct {
-	functions  *sqljob.Library
+	functions  functions
 	connectors frontend.Connectors
 
 	file    string
@@ -52,21 +50,6 @@ type entry struct {
 	value *yaml.Node
 }
 
-// synonyms maps SQL keywords to the job file key that the error suggests.
-var synonyms = map[string]string{
-	"where": "filter", "having": "filter in the next operator", "filter": "where", "group_by": "key_by",
-	"distinct": "dedupe", "order_by": "top", "sort": "top", "limit": "top",
-}
-
-// parentKeys maps keys that are often indented too little to the mapping they belong in.
-var parentKeys = map[string]string{
-	"url": "file", "format": "file", "columns": "file", "partitions": "file", "watch": "file", "partition_by": "file",
-	"settle": "file", "final": "file", "changes": "file",
-	"column": "event_time", "max_delay": "event_time", "max_future": "event_time", "idle": "event_time",
-	"tumbling": "window", "hopping": "window", "session": "window", "every": "window", "lateness": "window",
-	"time_zone": "window",
-}
-
 // entries returns a mapping's entries in file order. It reports duplicate keys, keys outside a
 // non-empty allowed list, and a node that is not a mapping.
 func (r *reader) entries(n *yaml.Node, what string, allowed ...string) (out []entry) {
@@ -81,8 +64,7 @@ func (r *reader) entries(n *yaml.Node, what string, allowed ...string) (out []en
 	for _, e := range mapped(n) {
 		switch {
 		case len(allowed) > 0 && !slices.Contains(allowed, e.key):
-			hint := r.keyHint(n, e.key, allowed)
-			r.problem(e.at, "%w", &option.UnknownKeyError{Parent: what, Key: e.key, Hint: hint, Known: allowed})
+			r.problem(e.at, "%w", &option.UnknownKeyError{Parent: what, Key: e.key, Known: allowed})
 		case find(out, e.key) != nil:
 			r.problem(e.at, "%s has the key %q twice", what, e.key)
 		default:
@@ -90,26 +72,6 @@ func (r *reader) entries(n *yaml.Node, what string, allowed ...string) (out []en
 		}
 	}
 	return out
-}
-
-// keyHint suggests a fix for an unknown key in mapping n.
-func (r *reader) keyHint(n *yaml.Node, key string, allowed []string) string {
-	if synonym, _, _ := strings.Cut(synonyms[key], " "); slices.Contains(allowed, synonym) {
-		return fmt.Sprintf(" (use %s)", synonyms[key])
-	}
-	if hint := r.connectors.OptInHint(key); hint != "" && slices.Contains(allowed, "file") {
-		return hint
-	}
-	parent := parentKeys[key]
-	for _, c := range r.connectors {
-		if parent == "file" && find(mapped(n), c.Name) != nil {
-			parent = c.Name // suggest the connector in use
-		}
-	}
-	if slices.Contains(allowed, parent) {
-		return fmt.Sprintf(" (it belongs in %s: {%s: ...})", parent, key)
-	}
-	return base.DidYouMean(key, allowed)
 }
 
 // shorthand expands a scalar v to {key: v}. Other nodes are returned unchanged.
@@ -167,6 +129,11 @@ func (r *reader) value(n *yaml.Node, name string) option.Value {
 	return d.Value(name, r.convert(n, map[*yaml.Node]*option.Node{}))
 }
 
+// connectorOptions prepares the options of a connector. A single value is its URL.
+func (r *reader) connectorOptions(n *yaml.Node, c option.Connector) option.Value {
+	return r.value(n, c.Name).Shorthand("url")
+}
+
 // convert translates each YAML node once, because aliases can form cycles or expand exponentially.
 func (r *reader) convert(n *yaml.Node, done map[*yaml.Node]*option.Node) *option.Node {
 	if n = target(n); done[n] != nil {
@@ -198,14 +165,11 @@ func (r *reader) duration(n *yaml.Node) time.Duration     { return r.value(n, "a
 
 func (r *reader) expr(n *yaml.Node) plan.Expr {
 	e, err := parser.Parse(r.scalar(n, "an expression"))
-	if err == nil {
-		e, err = r.functions.Expand(e)
-	}
 	if err != nil {
 		r.problem(n, "expression %q: %w", n.Value, err)
 		return plan.Lit(nil)
 	}
-	return e
+	return r.functions.expand(e)
 }
 
 // columnName removes the SQL quotes from a name or a path. Any other text is itself the name.

@@ -33,14 +33,14 @@ func newFolder(t *testing.T, files map[string]string) folder {
 	return f
 }
 
-// run runs a job file. DIR in its text stands for the folder.
+// run runs a job. DIR in its text stands for the folder.
 func (f folder) run(text string) (run.Result, error) {
 	f.t.Helper()
 	job := yamljob.Parse("job.yaml", []byte(strings.ReplaceAll(text, "DIR", f.path)), nil)
 	return run.Run(f.t.Context(), job, run.Options{Bucket: filepath.Join(f.path, "state")})
 }
 
-// check runs a job file and compares the lines of its output, in any order.
+// check runs a job and compares the lines of its output, in any order.
 func (f folder) check(text string, want ...string) run.Result {
 	f.t.Helper()
 	return f.checkIn("out", text, want...)

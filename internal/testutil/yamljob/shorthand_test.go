@@ -42,7 +42,6 @@ sinks:
 	for text, want := range map[string]string{
 		"select: [at, upper(k)]":       `j.yaml:3: "upper(k)" needs a name: write select: {name: upper(k)}`,
 		"select: upper(k)":             `j.yaml:3: "upper(k)" needs a name: write select: {name: upper(k)}`,
-		"select: {h: map {1: 2}}":      "needs quotes",
 		"select: {h: 'f(at', g: 'h)'}": `expression "f(at"`,
 	} {
 		_, err := yamljob.Parse("j.yaml", []byte("job: j\nsources: {a: {file: a.csv}}\noperators: {b: {from: a, "+text+"}}"), nil, all.Connectors()...).Plan()

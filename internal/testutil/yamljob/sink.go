@@ -13,7 +13,7 @@ import (
 )
 
 func (r *reader) sink(e entry) {
-	es := r.entries(e.value, "sink "+e.key, append([]string{"from", "late"}, r.connectors.SinkNames()...)...)
+	es := r.entries(e.value, "sink "+e.key, append([]string{"from", "late"}, r.sinkNames()...)...)
 	in := r.from(e, es)
 	if in == nil {
 		return
@@ -56,7 +56,7 @@ func (r *reader) view(e entry) {
 }
 
 func (r *reader) deadLetters(n *yaml.Node) {
-	if s := r.destination(r.entries(n, "dead_letters", r.connectors.SinkNames()...), n); s.Committed != nil {
+	if s := r.destination(r.entries(n, "dead_letters", r.sinkNames()...), n); s.Committed != nil {
 		r.job.DeadLetters(s.Committed)
 	} else if s.Immediate != nil {
 		r.problem(n, "dead_letters needs a sink that stores rows, such as file: {url: ...}")
@@ -68,7 +68,7 @@ func (r *reader) destination(es []entry, at *yaml.Node) (s option.Sink) {
 	found := ""
 	for _, c := range r.connectors {
 		if n := find(es, c.Name); n != nil && found == "" {
-			s, found = c.Sink(r.value(n, c.Name)), c.Name
+			s, found = c.Sink(r.connectorOptions(n, c)), c.Name
 		} else if n != nil {
 			r.problem(at, "the sink has both %s and %s: use two sinks", found, c.Name)
 		}
@@ -83,7 +83,7 @@ func (r *reader) destination(es []entry, at *yaml.Node) (s option.Sink) {
 // them from the entries, so that connectors need not declare them.
 func (r *reader) applyEmitMode(in *sabot.Stream, name string, es []entry) *sabot.Stream {
 	for i, e := range es {
-		if !slices.Contains(r.connectors.SinkNames(), e.key) || mapped(e.value) == nil {
+		if !slices.Contains(r.sinkNames(), e.key) || mapped(e.value) == nil {
 			continue
 		}
 		rest := *target(e.value) // other sinks may alias the node
@@ -98,4 +98,14 @@ func (r *reader) applyEmitMode(in *sabot.Stream, name string, es []entry) *sabot
 		es[i].value = &rest
 	}
 	return in
+}
+
+// sinkNames returns the names of the connectors that can write.
+func (r *reader) sinkNames() (names []string) {
+	for _, c := range r.connectors {
+		if c.Sink != nil {
+			names = append(names, c.Name)
+		}
+	}
+	return names
 }

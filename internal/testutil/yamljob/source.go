@@ -1,20 +1,18 @@
 package yamljob
 
 import (
-	"slices"
 	"time"
 
 	"go.yaml.in/yaml/v3"
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/connectors"
-	"github.com/sabot-stream/sabot/connectors/option"
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/sql/frontend"
 )
 
 func (r *reader) source(e entry) {
-	keys := append([]string{"then", "event_time", "on_loss", "unique"}, r.connectors.SourceNames()...)
+	keys := append([]string{"then", "event_time", "on_loss", "unique"}, r.sourceNames()...)
 	es := r.entries(e.value, "source "+e.key, keys...)
 	var options plan.SourceSpec
 	for _, o := range es {
@@ -45,7 +43,7 @@ func (r *reader) source(e entry) {
 func (r *reader) input(e entry, es []entry) (in connectors.Source) {
 	for _, c := range r.connectors {
 		if n := find(es, c.Name); n != nil && in == nil {
-			in = c.Source(r.value(n, c.Name))
+			in = c.Source(r.connectorOptions(n, c))
 		} else if n != nil {
 			r.problem(e.at, "source %q has several inputs: use several sources, or chain them with then", e.key)
 		}
@@ -57,7 +55,7 @@ func (r *reader) input(e entry, es []entry) (in connectors.Source) {
 	for _, next := range es {
 		if next.key == "then" {
 			next.key = e.key + ".then"
-			es := r.entries(next.value, next.key, append([]string{"then", "from"}, r.connectors.SourceNames()...)...)
+			es := r.entries(next.value, next.key, append([]string{"then", "from"}, r.sourceNames()...)...)
 			var from time.Time
 			if n := find(es, "from"); n != nil {
 				from = frontend.Time(r.value(n, "from"))
@@ -68,23 +66,16 @@ func (r *reader) input(e entry, es []entry) (in connectors.Source) {
 	return in
 }
 
-// eventTime decodes the option event_time. A job file may write "idle: 10s then clock" as "clock_after: 10s".
-func (r *reader) eventTime(n *yaml.Node) frontend.EventTime {
-	options := r.convert(n, map[*yaml.Node]*option.Node{})
-	v := (&option.Decoder{Report: r.job.Problem}).Value("event_time", options)
-	for i, e := range options.Entries {
-		if e.Key.Text != "clock_after" {
-			continue
+// sourceNames returns the names of the connectors that can read.
+func (r *reader) sourceNames() (names []string) {
+	for _, c := range r.connectors {
+		if c.Source != nil {
+			names = append(names, c.Name)
 		}
-		if v.Has("idle") {
-			v.Errorf("clock_after includes idle: set only one of them")
-			options.Entries = slices.Delete(options.Entries, i, i+1)
-			break
-		}
-		key, value := *e.Key, *e.Value
-		key.Text = "idle"
-		value.Text += frontend.ThenClock
-		options.Entries[i] = option.Entry{Key: &key, Value: &value}
 	}
-	return frontend.DecodeEventTime(v)
+	return names
+}
+
+func (r *reader) eventTime(n *yaml.Node) frontend.EventTime {
+	return frontend.DecodeEventTime(r.value(n, "event_time"))
 }

@@ -10,7 +10,7 @@ func TestWholeStream(t *testing.T) {
 		operator string
 		want     []string
 	}{
-		{"aggregate: {rows: count(), sum: sum(n) where n > 1}", []string{`{"rows":3,"sum":6}`}},
+		{"aggregate: {rows: count(), sum: sum(n) filter (where n > 1)}", []string{`{"rows":3,"sum":6}`}},
 		{"window: {tumbling: 1h}, aggregate: {rows: count()}", []string{
 			`{"window_start":"2026-01-01T10:00:00Z","window_end":"2026-01-01T11:00:00Z","rows":2}`,
 			`{"window_start":"2026-01-01T12:00:00Z","window_end":"2026-01-01T13:00:00Z","rows":1}`}},

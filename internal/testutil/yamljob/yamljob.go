@@ -1,7 +1,6 @@
 package yamljob
 
 import (
-	"fmt"
 	"regexp"
 	"strings"
 
@@ -15,10 +14,10 @@ import (
 	"github.com/sabot-stream/sabot/sqljob"
 )
 
-// Parse compiles the content of a job file. Errors are reported by the job's Plan method, with the
-// given file name. The params override the defaults in the file. A SQL script goes to
-// [sqljob.Parse]. The file can name the given connectors, such as all.Connectors(), besides file,
-// stdout, tick and view, which are built in.
+// Parse compiles a job. The job's Plan method reports errors, with the given file name. The params
+// override the defaults in the text. The job can name the given connectors and the built-in ones.
+//
+// For tests that run in both languages, a name that ends in .sql selects [sqljob.Parse] instead.
 func Parse(name string, content []byte, params map[string]string, connectors ...option.Connector) *sabot.Job {
 	if strings.HasSuffix(name, ".sql") {
 		return sqljob.Parse(name, string(content), params, connectors...)
@@ -26,19 +25,16 @@ func Parse(name string, content []byte, params map[string]string, connectors ...
 	r := reader{
 		file:       name,
 		connectors: frontend.WithBuiltIn(connectors),
+		functions:  functions{},
 		failed:     map[string]bool{},
 		streams:    map[string]*sabot.Stream{},
 		keyed:      map[*sabot.Stream]string{},
 		late:       map[string]lateRows{},
 	}
-	doc, line, err := parse(content)
+	doc, err := parse(content)
 	if err != nil {
-		place := name
-		if line > 0 {
-			place = fmt.Sprintf("%s:%d", name, line)
-		}
 		r.job = sabot.NewJob("")
-		r.job.Problem(place, err)
+		r.job.Problem(name, err)
 		return r.job
 	}
 	r.read(doc.Content[0], params)
@@ -52,22 +48,18 @@ func (r *reader) read(doc *yaml.Node, params map[string]string) {
 		name = n.Value
 	}
 	r.job = sabot.NewJob(name)
-	top := r.entries(doc, "a job file", "job", "params", "sources", "operators", "views", "sinks",
-		"mirrors", "dead_letters", "max_bad", "functions")
+	top := r.entries(doc, "a job", "job", "params", "sources", "operators", "views", "sinks",
+		"dead_letters", "max_bad", "functions")
 	if find(top, "job") == nil {
 		r.problem(doc, "the job has no name: add job: NAME")
 	}
-	inputs := len(mapped(find(top, "sources"))) + len(mapped(find(top, "mirrors")))
-	if len(top) == len(mapped(doc)) && inputs == 0 { // unless a key is misspelled
+	if len(top) == len(mapped(doc)) && len(mapped(find(top, "sources"))) == 0 { // unless a key is misspelled
 		r.problem(doc, "the job has no source: add sources: {NAME: {file: ...}}")
 	}
 	// Any value may contain a parameter, so substitute parameters first.
 	r.substitute(doc, top, params)
-	r.functions = sqljob.NewLibrary(r.job)
 	if n := find(top, "functions"); n != nil {
-		if err := r.functions.Define(r.scalar(n, "functions")); err != nil {
-			r.problem(n, "functions: %w", err)
-		}
+		r.defineFunctions(n)
 	}
 	r.findUses(top)
 	defer (*outline.Job)(r.job).At("")
@@ -89,12 +81,6 @@ func (r *reader) read(doc *yaml.Node, params map[string]string) {
 			if use := r.used[e.key]; r.streams[e.key] == nil && (use == nil || use.input == nil) {
 				r.failed[e.key] = true
 			}
-		}
-	}
-	if n := find(top, "mirrors"); n != nil {
-		for _, e := range r.entries(n, "mirrors") {
-			(*outline.Job)(r.job).At(r.place(e.at))
-			r.mirror(e)
 		}
 	}
 	if n := find(top, "dead_letters"); n != nil {

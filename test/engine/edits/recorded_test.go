@@ -208,7 +208,7 @@ func editedVersions(t *testing.T, d *datadriven.TestData, text string, steps []s
 	return append(versions, text)
 }
 
-// addToSection appends an entry to a top-level mapping of a job file, which it creates if
+// addToSection appends an entry to a top-level mapping of a YAML job, which it creates if
 // necessary.
 func addToSection(text, section, entry string) string {
 	lines := strings.Split(text, "\n")

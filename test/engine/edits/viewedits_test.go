@@ -19,7 +19,7 @@ views: {kinds: {from: kinds}, v: {from: last}}
 operators:
 `
 
-// newViewEdit runs a job file whose view v shows the operator last, and then adds input.
+// newViewEdit runs a YAML job whose view v shows the operator last, and then adds input.
 func newViewEdit(t *testing.T, operators string) *runtest.Workspace {
 	w := runtest.NewWorkspace(t, editedSources+operators, map[string]string{
 		"in/1.csv":    "k,n,m\na,1,10\na,2,20\nb,3,30\nc,0,5\n",

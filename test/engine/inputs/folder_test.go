@@ -29,7 +29,7 @@ import (
 type inputFolder struct {
 	t      *testing.T
 	dir    string
-	source string // in a job file; IN stands for the folder
+	source string // in a YAML job; IN stands for the folder
 	bucket objstore.Bucket
 	clock  time.Time
 }

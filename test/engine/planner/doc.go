@@ -1,2 +1,2 @@
-// Package planner compares the planner's output for job files with the files in testdata.
+// Package planner compares the planner's output for YAML jobs with the files in testdata.
 package planner

@@ -31,7 +31,7 @@ var header = map[string]string{
 	"users":  "{file: {url: users.parquet}, event_time: t, unique: [user]}",
 }
 
-// TestPlans runs the files in testdata. Each input is a job file without its name and sources.
+// TestPlans runs the files in testdata. Each input is a YAML job without its name and sources.
 //
 //	plan [disable=RULE]   prints the whole plan
 //	plan nested           gives the sources a nested column

@@ -20,7 +20,7 @@ import (
 	"github.com/sabot-stream/sabot/run"
 )
 
-// rig runs versions of one job file in a folder, for which DIR stands.
+// rig runs versions of one YAML job in a folder, for which DIR stands.
 type rig struct {
 	*testing.T
 	dir, text, notices string
@@ -41,7 +41,7 @@ func (r *rig) must(err error) {
 	}
 }
 
-// edit replaces pairs of strings in the job file.
+// edit replaces pairs of strings in the YAML job.
 func (r *rig) edit(pairs ...string) { r.text = strings.NewReplacer(pairs...).Replace(r.text) }
 
 // add writes an input file. Each row is "k,n,m,minute".
@@ -126,7 +126,7 @@ func source(name string) string {
 `, name)
 }
 
-// job returns a job file whose sink reads the operator z.
+// job returns a YAML job whose sink reads the operator z.
 func job(operators, sink string) string {
 	return "sources:\n" + source("in") + "operators:\n  " + strings.ReplaceAll(operators, "; ", "\n  ") +
 		"\nsinks:\n  out: {from: z, " + sink + "}\n"

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
 	"math/rand/v2"
 	"net/http"
@@ -21,7 +20,6 @@ import (
 	"github.com/sabot-stream/sabot/internal/base/clock"
 	"github.com/sabot-stream/sabot/internal/sql/session"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
-	"github.com/sabot-stream/sabot/internal/testutil/yamljob"
 	"github.com/sabot-stream/sabot/objstore/mem"
 	"github.com/sabot-stream/sabot/run"
 	"github.com/sabot-stream/sabot/sqljob"
@@ -219,30 +217,6 @@ func TestGoFunctionsTakeAllTypes(t *testing.T) {
 		t.Fatal(err)
 	}
 	expect(t, "v", "year tags", "2024,3 2024,4")
-}
-
-func TestFunctionsInAJobFile(t *testing.T) {
-	t.Chdir(t.TempDir())
-	job := `job: shop
-functions: |
-  ` + service(t, ", rows = 10", func(w http.ResponseWriter, r *http.Request) { _, _ = io.Copy(w, r.Body) }) + `
-  create function scaled(n int, factor int = 2) returns int return model(to_jsonb(n))::int * factor;
-  create function twice(n int) returns int return 2 * n;
-sources:
-  t: {file: {url: '*.csv', watch: 1s}}
-operators:
-  sums: {from: t, filter: scaled(n) > 2, key_by: [k], aggregate: {s: sum(scaled(n)), m: twice(max(n))}}
-  more: {from: sums, add: {s: 'scaled(s, 10)'}}
-views:
-  v: {from: more}
-`
-	for i, want := range []string{"a,40,4", "a,80,4"} {
-		write(t, fmt.Sprint(i, ".csv"), "k,n\na,1\na,2\n")
-		if err := start(t, yamljob.Parse("shop.yaml", []byte(job), nil), false); err != nil {
-			t.Fatal(err)
-		}
-		expect(t, "v", "k s m", want)
-	}
 }
 
 // BenchmarkSlowService calls a service that takes 100 ms over a changelog, with 64 requests at a time.
