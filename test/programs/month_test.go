@@ -109,7 +109,9 @@ func (m *month) expect(orders []order) []order {
 		total.Total += o.Amount
 		// The added aggregate is null in a window that has orders from before its release.
 		hasEarlierOrders := total.Orders > 1 && total.Largest == 0
-		if m.release.largest && !hasEarlierOrders {
+		if !m.release.largest {
+			total.Largest = 0 // a rollback also removes the column from the open window
+		} else if !hasEarlierOrders {
 			total.Largest = max(total.Largest, o.Amount)
 		}
 		if m.release.archive {
