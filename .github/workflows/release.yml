@@ -1,4 +1,5 @@
-# Builds and publishes a release when a tag such as v0.1.0 is pushed. CONTRIBUTING.md has the steps before that.
+# Builds and publishes a release when a tag such as v0.1.0 is pushed.
+# docs/internals/recipes.md has the steps before that.
 name: release
 on:
   push:

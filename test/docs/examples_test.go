@@ -1,6 +1,6 @@
 // Package docs runs the examples of the documentation with the real binary, against the servers
 // that they need. The pages mark the examples, and testdata has the setup and the checks that
-// readers do not see. CONTRIBUTING.md describes both.
+// readers do not see. docs/internals/tests.md describes both.
 package docs
 
 import (

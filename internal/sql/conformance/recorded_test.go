@@ -21,7 +21,7 @@ var (
 )
 
 // TestRecorded compares Sabot with the recorded answers of Postgres. Each difference must have a marker,
-// and each marker a difference. CONTRIBUTING.md explains the files.
+// and each marker a difference. docs/internals/recipes.md explains the files.
 func TestRecorded(t *testing.T) {
 	for _, path := range recordedFiles(t) {
 		t.Run(strings.TrimSuffix(filepath.Base(path), ".slt"), func(t *testing.T) {

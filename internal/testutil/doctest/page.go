@@ -6,7 +6,7 @@
 //	<!-- tested by NAME -->    the test NAME reads the section
 //	<!-- untested: REASON -->  the section cannot run in a test
 //
-// CONTRIBUTING.md explains the words, and steps.sh the functions that a section's script may call.
+// docs/internals/tests.md explains the words, and steps.sh the functions that a script may call.
 // This package starts no servers and builds no programs, so its own tests are cheap.
 package doctest
 

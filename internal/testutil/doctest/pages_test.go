@@ -14,7 +14,7 @@ func TestEveryExampleIsTested(t *testing.T) {
 	pages := Guides(t)
 	for _, page := range pages {
 		for _, block := range page.Unmarked {
-			t.Errorf("%s:%d: no test runs this block of %s; see \"Examples in the documentation\" in CONTRIBUTING.md",
+			t.Errorf("%s:%d: no test runs this block of %s; see the markers in docs/internals/tests.md",
 				page.Path, block.Line, block.Language)
 		}
 	}

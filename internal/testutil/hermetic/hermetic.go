@@ -34,7 +34,7 @@ var kept = []string{
 	"PATH", "TMPDIR", "USER", "LOGNAME", "LD_LIBRARY_PATH", "JAVA_HOME", "SSL_CERT_*",
 	// Tests build programs with the flags of the go command that runs them, to share its cache.
 	"GOFLAGS", "CGO_*", "GOCOVERDIR", "GORACE", "GOTRACEBACK",
-	// The tier, and the tools that CONTRIBUTING.md lists.
+	// The tier, and the tools that docs/internals/tests.md lists.
 	"SABOT_TIER", "SABOT_AZURITE", "SABOT_DUCKDB", "SABOT_FLIGHTS_3M", "SABOT_ICEBERG_CATALOG",
 	"SABOT_ICEBERG_READERS", "SABOT_JDBC", "SABOT_KAFKA", "SABOT_KINESIS", "SABOT_KUBERNETES", "SABOT_MINIO",
 	"SABOT_MARIADB", "SABOT_MOTO", "SABOT_MYSQL", "SABOT_POSTGRES", "SABOT_POSTGRES18", "SABOT_PROVIDERS",
