@@ -4,7 +4,8 @@
 // A job is a graph of streams with named columns:
 //
 //	job := sabot.NewJob("flights")
-//	job.Source("flights", file.Source{URL: in}, sabot.EventTime("date", sabot.MaxDelay(time.Minute))).
+//	eventTime := sabot.EventTime("date", sabot.MaxDelay(time.Minute))
+//	job.Source("flights", file.Source{URL: in}, eventTime).
 //		KeyBy("origin").
 //		Window(sabot.Tumbling(time.Hour)).
 //		Aggregate("hourly", sabot.Count().As("flights"), sabot.Avg("delay").As("avg_delay")).
@@ -39,11 +40,12 @@
 //
 // [EventTime] and [EventTimeOf] assign each row of a source its event time. The watermark trails
 // the highest event time by [MaxDelay], and triggers windows and timers. Rows behind the watermark
-// are late; see [Stream.Late]. It waits for whole files and for the clock, unless the source is [Ordered].
+// are late; see [Stream.Late]. The watermark also waits for whole files and for the clock, unless
+// the source is [Ordered].
 //
 // # Decimals
 //
-// Addition, subtraction, multiplication and [Sum] of decimals are exact, with a precision of 38
-// digits and the scale that the operands require. Quotients have at least 12 places. On overflow,
-// the row becomes a dead letter. See [Avg] for the type of a mean.
+// Addition, subtraction, multiplication and [Sum] of decimals are exact. The result is a decimal if
+// it cannot exceed 38 digits, and otherwise a numeric of any size. Quotients are numerics with at
+// least 16 significant digits. See [Avg] for the type of a mean.
 package sabot

@@ -1,6 +1,6 @@
-// Package connectors defines how rows enter and leave a job. A connector implements [Source], [Sink] or
-// [ImmediateSink]. Its capabilities say how the engine must treat it, and the other interfaces add
-// optional behavior. docs/connectors/writing.md explains how to write one.
+// Package connectors defines how rows enter and leave a job. A connector implements [Source],
+// [Sink] or [ImmediateSink]. Its capabilities say how the engine must treat it, and the other
+// interfaces add optional behavior. docs/connectors/writing.md explains how to write one.
 //
 // A source divides its data into splits and opens a reader for each split, as in Flink's source API
 // (FLIP-27). The engine checkpoints each reader's position together with the job's state, and

@@ -15,8 +15,8 @@
 //		return err // transient, such as a schema registry outage
 //	}
 //
-// This package has the formats that need no schema: [JSON], [CSV], [Lines] and [Raw]. They decode
-// directly into columns, and parse values with package types.
+// This package implements the formats that need no schema: [JSON], [CSV], [Lines] and [Raw]. They
+// decode directly into columns, and parse values with package types.
 //
 // Decoders read the bytes of a message themselves. A library would build an object for each
 // message, whose values would then be copied into columns. That allocates, and takes several times

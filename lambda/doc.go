@@ -18,7 +18,8 @@
 // Readers invoke the alias "wake" to get fresh rows. Through it, the function ignores its payload.
 // SABOT_EVERY tells them how often the schedule runs; see docs/query/fresh-reads.md.
 //
-// SABOT_SECRETS sets environment variables from Secrets Manager and SSM; see docs/operate/lambda.md.
+// SABOT_SECRETS sets environment variables from Secrets Manager and SSM; see
+// docs/operate/lambda.md.
 //
 // lambda/bootstrap runs job files, and lambda/package builds the deployment zip.
 package lambda

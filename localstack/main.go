@@ -3,9 +3,9 @@
 // every few seconds. It also serves the job's views to Postgres clients, whose fresh reads wake
 // the function. localstack/up builds the programs and starts it.
 //
-// It prints the addresses as lines NAME=VALUE, and runs until it is interrupted. Meanwhile, the file
-// env next to the function's program exports the same variables to a shell. The logs of the function
-// and the store go to standard error.
+// It prints the addresses as lines NAME=VALUE, and runs until it is interrupted. Meanwhile, the
+// file env next to the function's program exports the same variables to a shell. The logs of the
+// function and the store go to standard error.
 package main
 
 import (

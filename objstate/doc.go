@@ -6,14 +6,14 @@
 // Log-Structured Merge-Tree" (1996), and differs from LevelDB and Pebble in four ways:
 //
 //   - There is no write-ahead log. After a crash, the job replays its input from the last commit.
-//   - The rows in memory survive a flush, and so double as a cache. The package has no block cache of
-//     its own: caching the bytes of segments is up to Options.Fetch.
+//   - The rows in memory survive a flush, and so double as a cache. The package has no block cache
+//     of its own: caching the bytes of segments is up to Options.Fetch.
 //   - Rows have no sequence numbers. The order of segments in a Version determines which is newer.
 //   - Segments are sorted by key hash, so a partition is a contiguous range. Rescaling narrows the
 //     bounds of a Ref and copies no data.
 //
-// A Store belongs to one operator in one lane, and only the lane's goroutine may use it. Other lanes
-// may only use an Export.
+// A Store belongs to one operator in one lane, and only the lane's goroutine may use it. Other
+// lanes may only use an Export.
 //
 // # Tables
 //
@@ -21,7 +21,7 @@
 //
 //	Runs          rows that are only written: views, indexes, the results of sinks, final rows
 //	Ordered       a sorted multiset per key, with blind writes and range reads: joins, top-N, OVER
-//	Expiring      an Ordered table sorted by the time at which its rows expire: joins by time, large windows
+//	Expiring      an Ordered table sorted by expiry time: interval joins, large windows
 //	Keys.Rows     one row per key, behind a small cache: the current rows of a source or a sink
 //
 // State that is updated in place is kept in memtables, which are hash tables:
@@ -43,30 +43,33 @@
 //	}
 //	keys.Touch(slots...) // the next snapshot writes these rows
 //
-// Slots are valid until the step ends: with the lane's event, or when the operator reclaims memory. If
-// the bucket cannot be read, the call panics with a *StorageError. The lane recovers the panic, and its
-// group restarts from the last commit.
+// Slots are valid until the step ends: with the lane's event, or when the operator reclaims memory.
+// If the bucket cannot be read, the call panics with a *StorageError. The lane recovers the panic,
+// and its group restarts from the last commit.
 //
-// # Runs
+// # Sorted runs
 //
-// A write is appended to a log. Before a read, or once the log is long, it is sorted into a run: a list of
-// columnar blocks without pointers to rows, in the key order of a segment. Runs of similar size are merged,
-// a few blocks at a time between events. A barrier hands the new runs to the encoder, which merges them into
-// a segment. One routine, segment.Merger, serves these merges, compactions and reads.
+// A write is appended to a log. Before a read, or once the log is long, it is sorted into a run: a
+// list of columnar blocks without pointers to rows, in the key order of a segment. Runs of similar
+// size are merged, a few blocks at a time between events. A barrier hands the new runs to the
+// encoder, which merges them into a segment. One routine, segment.Merger, serves these merges,
+// compactions and reads.
 //
-// A read of many keys sorts them by hash, and takes them through one run after the other. An interpolation
-// search finds each hash, and the cache misses of different keys overlap. A cursor merges a window of its
-// key at a time.
+// A read of many keys sorts them by hash, and takes them through one run after the other. An
+// interpolation search finds each hash, and the cache misses of different keys overlap. A cursor
+// merges a window of its key at a time.
 //
-// A table is resident if memory has all its rows. Otherwise it is paged: memory has only the runs that are
-// not committed, and a read fetches ranges of its keys from the segments. A merge operand must count exactly
-// once, so a fetched range records the snapshot that its segments include, and is merged only with the runs
-// of later snapshots. Runs never change, so paging a table out only drops them.
+// A table is resident if all its rows are in memory. Otherwise it is paged: memory holds only the
+// sorted runs that are not committed, and a read fetches ranges of its keys from the segments. A
+// merge operand must count exactly once, so a fetched range records the snapshot that its segments
+// include, and is merged only with the runs of later snapshots. Runs never change, so paging a
+// table out only drops them.
 //
 // # Imports
 //
-// A lane of a later stage can read a table of runs, through the table's Export and an Import of its own.
-// It copies the lists of runs, and gets the table as of two barriers, and the changes between these.
+// A lane of a later stage can read a table of runs, through the table's Export and an Import of its
+// own. It copies the lists of runs, and gets the table as of two barriers, and the changes between
+// these.
 //
 // # Memtables
 //
@@ -105,8 +108,8 @@
 //
 //   - A modified or deleted key stays in memory until its change is committed or spilled. Otherwise
 //     a lookup would return the previous version.
-//   - A key is loaded with all its values and entries, so it must fit in memory. Entries.Sparse lifts
-//     this restriction, and an Ordered table never has it.
+//   - A key is loaded with all its values and entries, so it must fit in memory. Entries.Sparse
+//     lifts this restriction, which does not apply to Ordered tables.
 //   - An evicted key keeps an unloaded slot for as long as a timer refers to it.
 //
 // # Expiry and compaction
@@ -118,19 +121,20 @@
 // State that lives as long as its key is in use cannot be assigned to a period. Keys.PurgeOthers
 // deletes such keys with tombstones.
 //
-// CompactTo merges segments and sums merge operands. At the bottom of the tree it drops tombstones and
-// rows past their TTL. The coordinator, not this package, picks compactions and installs new versions.
+// CompactTo merges segments and sums merge operands. At the bottom of the tree it drops tombstones
+// and rows past their TTL. The coordinator, not this package, picks compactions and installs new
+// versions.
 //
 // # Rationale
 //
 // Loading, eviction and expiry belong to the tables, and operators see only keys, values and ranges
 // of time. A mistake in paging loses state only when memory is short, so it must not be implemented
 // once per operator. Except for merge operands, a snapshot writes the whole value of a changed row,
-// so a read can stop at the newest segment that has the key.
+// so a read can stop at the newest segment that contains the key.
 //
-// A row in runs takes about half the memory that it takes in a memtable, and is sorted only once.
-// But each update of a row costs a lookup in several runs, and its merges. A GROUP BY with two
-// million groups takes twice the CPU time that way, so accumulators stay in memtables. So do the
-// values of DISTINCT aggregates, for which each input row is a point lookup in a key that may have
-// millions of rows.
+// A row in a sorted run takes about half the memory that it takes in a memtable, and is sorted only
+// once. But each update of a row costs a lookup in several runs, and its merges. A GROUP BY with
+// two million groups takes twice the CPU time that way, so accumulators stay in memtables. So do
+// the values of DISTINCT aggregates, for which each input row is a point lookup in a key that may
+// have millions of rows.
 package objstate

@@ -6,7 +6,6 @@
 // retried. Probe tests this guarantee before a job relies on it.
 //
 // The drivers are the subpackages file, mem, s3, gcs and azure, and bucketurl opens them by URL.
-// Package fault injects failures, and storetest is the conformance suite. The remote drivers share
-// one client, which pools connections, abandons stalled requests, and retries and hedges the others.
-// Nothing here caches.
+// Package storetest is the conformance suite. The remote drivers share one client, which pools
+// connections, abandons stalled requests, and retries and hedges the others. Nothing here caches.
 package objstore

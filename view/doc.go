@@ -40,16 +40,16 @@
 // # Materialized views
 //
 // View.Materialized returns the streams that the job publishes with Stream.View. Unlike the tables
-// above, they have exactly the columns of their stream, and never show part of a source transaction.
-// Package session queries them. View.Freshness tells how far they lag, and whether the job has failed.
-// A view may lack rows that could not be processed, so readers should check Materialized.Omitted,
-// Follower.Omitted or Past.Omitted.
+// above, they have exactly the columns of their stream, and never show part of a source
+// transaction. SQL queries use this method too. View.Freshness tells how far they lag, and
+// whether the job has failed. A view may lack rows that could not be processed, so readers should
+// check Materialized.Omitted, Follower.Omitted or Past.Omitted.
 //
-// A view of SQL that only selects the columns of a GROUP BY has no segments of its own. Its rows
-// are computed from the accumulators of that aggregation as they are read.
+// A SQL view that only selects the columns of a GROUP BY has no segments of its own. Its rows are
+// computed from the accumulators of that aggregation as they are read.
 //
-// Materialized.Indexes lists the secondary indexes of a view, whose ranges can be read in either direction.
-// A complete index has exactly the rows of its view, at every checkpoint.
+// Materialized.Indexes lists the secondary indexes of a view, whose ranges can be read in either
+// direction. A complete index contains exactly the rows of its view, at every checkpoint.
 //
 // # History
 //
@@ -65,8 +65,8 @@
 //
 // # Many readers
 //
-// A Cache gives each of many readers the newest checkpoint of a job, and keeps the blocks that their
-// lookups have read. Other views keep only the indexes and filters of their segments.
+// A Cache gives each of many readers the newest checkpoint of a job, and keeps the blocks that
+// their lookups have read. Other views keep only the indexes and filters of their segments.
 //
 // # Limits
 //

@@ -1,8 +1,8 @@
 // Package decimal implements exact arithmetic on decimals of up to 38 digits. A result that does
 // not fit is reported, never wrapped or truncated.
 //
-// A value consists of a Num, an integer of 128 bits, and a scale, the number of its digits after
-// the decimal point: 12.50 is 1250 with scale 2. The scale belongs to the type of the column, so
+// A value consists of a Num, a 128-bit integer, and a scale, the number of its digits after the
+// decimal point: 12.50 is 1250 with scale 2. The scale belongs to the type of the column, so
 // functions take it as a parameter where they need it.
 package decimal
 

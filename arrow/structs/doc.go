@@ -25,11 +25,12 @@
 //	json.RawMessage, any          json; nil is null
 //	a pointer to any of these     the same, nullable
 //
-// A decimal or numeric column can be read into a numeric.Number, a string, which receives all digits,
-// or a float64. A time column can also be read into a time.Duration since midnight, and so can an
-// interval. A uuid can be read into a [16]byte, and a cidr like an inet. Every types.Extension, such
-// as an enum, a range or char(n), can be read into a string, which receives its text form. A row
-// fails if a numeric is outside the range of a float64, or a network is read into a netip.Addr.
+// A decimal or numeric column can be read into a numeric.Number, a string, which receives all
+// digits, or a float64. A time column can also be read into a time.Duration since midnight, and so
+// can an interval. A uuid can be read into a [16]byte, and a cidr like an inet. Every
+// types.Extension, such as an enum, a range or char(n), can be read into a string, which receives
+// its text form. A row fails if a numeric is outside the range of a float64, or a network is read
+// into a netip.Addr.
 //
 // A struct may read a subset of a column's fields, and any type can be read from a json column. A
 // field without a column is an error, unless it has the tag sabot:",optional". A null is an error

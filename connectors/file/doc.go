@@ -1,4 +1,4 @@
-// Package file reads and writes Parquet, Arrow IPC, CSV and JSON lines files.
+// Package file reads and writes Parquet, Arrow IPC, Avro, CSV and JSON files.
 //
 // A Source reads a file, a folder, a glob (** matches subfolders), a file:// or bucket URL, or "-"
 // for standard input. A position is a row count for Parquet and Arrow, and a byte offset in the
@@ -19,27 +19,28 @@
 //
 // # Event time
 //
-// A split is one unordered unit, so the watermark passes its rows only when it ends. The statistics of a
-// Parquet file let it advance after each row group. The appended lines that a poll finds in a file are a
-// new split, so the watermark follows a growing file. A pipe has no end, and is read like a topic.
+// A split is one unordered unit, so the watermark passes its rows only when it ends. The statistics
+// of a Parquet file let it advance after each row group. The appended lines that a poll finds in a
+// file are a new split, so the watermark follows a growing file. A pipe has no end, and is read
+// like a topic.
 //
 // # Buckets
 //
 // A small object is downloaded once. A remotefile.Cache carries it from the poll that fingerprints
-// it, through schema inference, to its reader in the same process. Of a large object, the poll
-// reads only the ends. Opening a file starts the first requests for OpenRequest.Upcoming, and
-// package remotefile reads ahead within a file.
+// it, through schema inference, to its reader in the same process. If an object is large, the poll
+// reads only its first and last bytes. Opening a file starts the first requests for
+// OpenRequest.Upcoming, and package remotefile reads ahead within a file.
 //
 // A failed request voids the result of the whole call, whatever a decoder has made of the error.
 //
 // # Types
 //
 // The schema of CSV and JSON lines is declared, or inferred once at the run's first start. Inputs
-// above 16 MiB are sampled. Package infer has the rules.
-// Fields that appear only later are not read, but are counted and reported.
+// above 16 MiB are sampled. Package infer implements the rules. Fields that appear only later are
+// not read, but are counted and reported.
 //
-// Parquet and Arrow files may contain unsupported types, such as lists and structs, if the job does
-// not use these columns. Timestamps are converted to microseconds.
+// Parquet and Arrow files may contain unsupported types, such as unions, if the job does not use
+// these columns. Timestamps are converted to microseconds.
 //
 // # Text formats
 //
@@ -51,7 +52,8 @@
 // string in a string column. Empty lines are skipped, except in a single-column CSV file, where
 // they are nulls. Binary values are base64, and timestamps without a zone are UTC.
 //
-// Package jsonstream splits the format JSON. Its position also records whether it is in an array.
+// Package jsonstream splits JSON documents into records. A position in such a file also records
+// whether the reader is inside an array.
 //
 // # Pipes
 //

@@ -10,6 +10,7 @@
 // follower makes one request per poll.
 //
 // If the view has a history, the source reads its rows once, and then only its changes. Otherwise
-// it truncates its table and reads all rows again whenever the view has changed. So it does after
-// the history has expired, and after a restore, a fresh start or a new definition of the view.
+// it truncates its table and reads all rows again whenever the view has changed. It also reads all
+// rows again if the history has expired, or if the producer is restored, starts over or redefines
+// the view.
 package jobview

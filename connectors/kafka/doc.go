@@ -9,10 +9,10 @@
 // # Reading
 //
 // Each partition of a [Source] is a split, and its position is "OFFSET/LEADER_EPOCH". The epoch
-// lets the broker detect log truncation (KIP-320). Inside a record with several rows, "/ROWS" follows.
-// Positions live in checkpoints; the source never
-// joins a consumer group. One fetcher per process queues raw record batches (fetcher.go), and each
-// lane decodes its partitions straight into Arrow columns (reader.go).
+// lets the broker detect log truncation (KIP-320). Inside a record with several rows, "/ROWS"
+// follows. Positions live in checkpoints; the source never joins a consumer group. One fetcher per
+// process queues raw record batches (fetcher.go), and each lane decodes its partitions straight
+// into Arrow columns (reader.go).
 //
 // # Publishing exactly once
 //
@@ -28,6 +28,6 @@
 // The rows and the number commit atomically, so a successor knows whether to skip the output, and
 // the brokers fence zombies. An [Immediate] sink uses no transactions and delivers at least once.
 //
-// The sink of a mirrored table is compacted, and shares its clients with the other tables; see mirror.go.
-// It may keep deleted rows; see softdelete.go.
+// The sink of a mirrored table is compacted, and shares its clients with the other tables; see
+// mirror.go. It may keep deleted rows; see softdelete.go.
 package kafka

@@ -14,9 +14,9 @@
 //
 // A table follows the log from the moment that its copy begins, as upserts and deletes by key. Its
 // rows come from short snapshots on other connections. Meanwhile, its logged changes wait in a
-// spool, and the other tables continue. A snapshot is never older than the changes that were applied
-// before its rows. It may be slightly newer, but then the spool replays those changes. This is the
-// watermark technique of Netflix's DBLog, but without writing watermarks to the database.
+// spool, and the other tables continue. A snapshot is never older than the changes that were
+// applied before its rows. It may be slightly newer, but then the spool replays those changes. This
+// is the watermark technique of Netflix's DBLog, but without writing watermarks to the database.
 //
 //	chunks of key ranges, which can be resumed                             copy.go, keyrange.go
 //	the same for a table of events, which must not repeat                  staged.go
@@ -25,8 +25,8 @@
 //
 // # What the log does not list
 //
-// Cascades, dropped partitions and tables without a key need the rows that the job has read. Package
-// ledger keeps them; see ancestry.go, tracking.go and partitions.go.
+// Cascades, dropped partitions and tables without a key need the rows that the job has read.
+// Package ledger keeps them; see ancestry.go, tracking.go and partitions.go.
 //
 // # DDL
 //

@@ -19,21 +19,24 @@
 //	check that the slot still has the log after the position          slot.go
 //	check that this log continues the position's history              history.go
 //	if rows are left to copy: take a snapshot, replay the log up to
-//	its LSN for the rows copied before, and copy the rest             snapshot.go, copy.go, copier.go
+//	its LSN for the rows copied before, and copy the rest             snapshot.go, copy.go
 //	stream the log, and deliver chunks that end between transactions  stream.go, changes.go
 //	compare the catalog with the position, because the log has no DDL verify.go
 //
-// A copy that delays complete tables ends its session every few seconds, so that they keep advancing.
+// If a copy delays tables that are already complete, it ends its session every few seconds to let
+// those tables advance.
 //
-// The server computes the generated columns that the log lacks, or reads them from the table; see generated.go.
+// The server computes the generated columns that the log lacks, or reads them from the table; see
+// generated.go.
 //
-// The only state is each table's position, which has the LSN, evidence of its history, the last copied
-// key and the table's definition.
+// Each table's position records the LSN, evidence of the log's history, the last copied key and the
+// table's definition. For partitioned tables and tables without a key, the feed may also store rows
+// through package ledger.
 //
 // # Database
 //
-// The tables of a Database are Sources in the same feed. Where another Source stops the job, they ask for
-// a new plan, or are copied again:
+// The tables of a Database are Sources in the same feed. Where another Source stops the job, they
+// ask for a new plan, or are copied again:
 //
 //	list the tables, and say why one cannot be read                   mirror.go
 //	decide how to handle a catalog change                             migration.go
@@ -59,5 +62,6 @@
 // number and does nothing, or the first attempt had no effect. If a frozen process holds a lock,
 // the next publisher terminates its connection.
 //
-// The sink of a mirrored table also creates and alters the table in that transaction; see mirrortable.go.
+// The sink of a mirrored table also creates and alters the table in that transaction; see
+// mirrortable.go.
 package postgres

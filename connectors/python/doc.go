@@ -1,15 +1,16 @@
-// Package python is the connector whose sources and sinks are classes in Python. Only SQL has it.
+// Package python runs sources and sinks that are written as Python classes. The connector is
+// available only in SQL.
 //
-// The class, called the handler, runs in the child processes of package internal/operators/python. Each
-// open split has a child, and so do each sink and the discovery of a source's splits. A child makes
-// one call at a time. docs/connectors/python.md has the contract of a handler.
+// The class, called the handler, runs in the child processes of package internal/operators/python.
+// Each open split has a child, and so do each sink and the discovery of a source's splits. A child
+// makes one call at a time. docs/connectors/python.md specifies the contract of a handler.
 //
 // # Invariants
 //
-//   - Each yield of the method read is one chunk, whatever its size. A position inside a yield would
-//     have to skip rows after a restart, which loses them if the input is a queue.
+//   - Each yield of the method read is one chunk, whatever its size. A position inside a yield
+//     would have to skip rows after a restart, which loses them if the input is a queue.
 //   - A position is the JSON text of the handler's value.
-//   - The values of the option args go only to the child. They are no part of a location, and are
+//   - The values of the option args go only to the child. They are not part of a location, and are
 //     removed from errors.
 //
 // # Requests
@@ -21,6 +22,6 @@
 //	{"call": "write", "output", "shape", "rows"}     ->  {}
 //	{"call": "write", "output", "arrow"}             ->  {}
 //
-// Any response may be {"error", "transient"} instead. The child has then dropped its instance of the
-// handler, and the next request creates another.
+// Any response may be {"error", "transient"} instead. The child has then dropped its instance of
+// the handler, and the next request creates another.
 package python

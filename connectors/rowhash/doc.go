@@ -1,5 +1,5 @@
-// Package rowhash defines how the source and the destination of a mirrored table let Sabot compare
-// their rows.
+// Package rowhash defines the checksums by which Sabot compares a mirrored table with its
+// destination.
 //
 // A [Source] hashes rows on its server, and returns only their number and the sum of their hashes.
 // A [Destination] returns its rows, and the verifier hashes them with [Reader.AppendRow], which
@@ -10,8 +10,8 @@
 //
 // Both sides must agree on the rows that a sum covers. If the key begins with an integer, they can
 // both test a [Range] of that column. Only the server can order any other key, because of its
-// collation. So a [Selection] also has prefixes of a second hash, the locator, which covers only
-// the key.
+// collation. So a [Selection] can also specify prefixes of a second hash, the locator, which covers
+// only the key.
 //
 // # Invariants
 //

@@ -1,4 +1,5 @@
-// Package wheel packs the sabot program and the module in the folder python into a reproducible Python wheel.
+// Package wheel packs the sabot program and the module in the folder python into a reproducible
+// Python wheel.
 //
 // It needs no Python. The layout follows the specification of Python's binary distribution format:
 //

@@ -1,5 +1,5 @@
-// Package connectors has recipes for the python connector, each a module and a job that uses it. Copy
-// both into your project, and install the library that the module names.
+// Package connectors contains recipes for the python connector, each a module and a job that uses
+// it. Copy both into your project, and install the library that the module names.
 //
 //	mongo.py       a source of upserts, from a collection of MongoDB and its change stream
 //	sqs.py         a source that acknowledges, from a queue of Amazon SQS

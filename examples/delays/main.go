@@ -1,9 +1,11 @@
-// Command delays is the demonstration that make run shows. It runs the job in delays.sql over a week
-// of flights, and prints its materialized view. It then adds more flights, resumes the job in a new
-// process, and prints how the view has changed. Run it in the root of the repository. Its
-// queries name the view and its columns, so run a script with other names through the sabot command.
+// Command delays is the demonstration that make run shows. It runs the job in delays.sql over a
+// week of flights, and prints its materialized view. It then adds more flights, resumes the job in
+// a new process, and prints how the view has changed. Run it in the root of the repository. Its
+// queries name the view and its columns, so run a script with other names through the sabot
+// command.
 //
-// With arguments, such as --help, it is the job's own program. The demonstration starts it that way.
+// With arguments, such as --help, it is the job's own program. The demonstration starts it that
+// way.
 package main
 
 import (

@@ -1,19 +1,20 @@
-// Package debezium decodes messages into the rows of a source of change events. It reads Debezium's
-// change events, and the plain upserts of a compacted topic. Connectors use it; jobs set the options
-// of a connector instead:
+// Package debezium decodes change events into rows. It reads Debezium's change events, and the
+// plain upserts of a compacted topic. Connectors use it; jobs set the options of a connector
+// instead:
 //
 //	kafka.Source{Brokers: brokers, Topic: "db.stock", Debezium: true, Key: []string{"id"}}
 //
 // # Decoding
 //
-// One pass validates an event and finds its members: a jsontext.Outline for JSON, and the [Parser] of a
-// binary format. The event may have a Kafka Connect [Schema]. Each value that the job reads then goes
-// straight into its column:
+// One pass validates an event and finds its members: a jsontext.Outline for JSON, and the [Parser]
+// of a binary format. The event may have a Kafka Connect [Schema]. Each value that the job reads
+// then goes straight into its column:
 //
 //	{"op":"u","after":{"id":7,"price":"BNI=","day":20454}}  ->  7, 12.34, 2026-01-01
 //
-// If a column is nested, or has another type than its values, the value is first converted from
-// Debezium's encoding to ordinary JSON. The rules of formats.JSON then decide whether it fits.
+// If a column is nested, or its type differs from that of the event's values, the value is first
+// converted from Debezium's encoding to ordinary JSON. The rules of formats.JSON then decide
+// whether it fits.
 //
 // The field before supplies only the old key and omitted values, because databases often leave it
 // incomplete. The engine keeps the old row, and skips redelivered events by their log positions.

@@ -1,12 +1,13 @@
-// Package jsonschema connects the format JSON to a schema registry.
+// Package jsonschema connects the JSON format to a schema registry.
 //
 //	formats.JSON{Schema: jsonschema.Registered{Registry: &glue.Registry{Name: "shop"}}}
 //
 // A source takes its columns from the properties of the subject's latest schema. A sink starts each
 // message with the id of that schema, or of one that it registers.
 //
-// This is not a validator. A sink checks names, types and nulls against the schema, but not constraints
-// such as pattern, enum or minimum. Reading needs no schema, so formats.JSON skips the header by itself.
+// This is not a validator. A sink checks names, types and nulls against the schema, but not
+// constraints such as pattern, enum or minimum. Reading needs no schema, so formats.JSON skips the
+// header by itself.
 package jsonschema
 
 import (

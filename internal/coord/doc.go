@@ -17,16 +17,16 @@
 //   - Driver.commit swaps CURRENT (checkpoint.Store.Commit). The rows are now durable.
 //   - Machine.CommitDone sends the manifest to the workers, which publish its closed outputs.
 //
-// A client that must read its own writes calls Driver.Sync. The machine then runs a round, in which all
-// readers catch up with their input; see rounds.go. A short run is the first round of its term.
+// A client that must read its own writes calls Driver.Sync. The machine then runs a round, in which
+// all readers catch up with their input; see rounds.go. A short run is the first round of its term.
 //
 // # Invariants
 //
-//   - At most one checkpoint is open, and at most one commit is in flight. A checkpoint is requested
-//     only after the previous one is committed.
+//   - At most one checkpoint is open, and at most one commit is in flight. A checkpoint is
+//     requested only after the previous one is committed.
 //   - An idle job takes no checkpoints and makes no commits.
-//   - After any failure or change of assignment, a new generation is committed and all groups restart
-//     from that manifest. Messages of earlier generations are dropped.
+//   - After any failure or change of assignment, a new generation is committed and all groups
+//     restart from that manifest. Messages of earlier generations are dropped.
 //   - The list of splits does not change while a checkpoint is open, so all groups agree on it at
 //     the barrier.
 //   - An object is deleted only after a commit has made it collectable.

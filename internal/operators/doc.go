@@ -12,7 +12,11 @@
 //	match       row patterns
 //	changelog   conversions between retraction, upsert and append-only streams
 //	process     keyed process functions
+//	external    calls of functions that may block
+//	index       secondary indexes of views
+//	settle      bounded state for relational operators over open windows
 //
 // They share operator (the contracts), rowstore (rows in state), aggfunc (aggregate functions) and
-// stateless, and do not otherwise import each other.
+// stateless, and do not otherwise import each other. Packages python and remote are not operators:
+// they run the user's Python code and call HTTP services.
 package operators

@@ -5,8 +5,8 @@
 //	customer.address.country, tags[1], code::int, extract(hour from at)
 //
 // [ParseScript] and [ParseExpr] return syntax trees with positions, and [Lowering] translates an
-// expression to a plan.Expr. [Parse] does both. Neither step needs a schema: the planner resolves names, and package
-// kernel checks functions and types.
+// expression to a plan.Expr. [Parse] does both. Neither step needs a schema: the planner resolves
+// names, and package kernel checks functions and types.
 //
 // The parser is recursive descent with precedence climbing (Pratt, "Top Down Operator Precedence").
 // Tokens and precedence follow section 4.1 of the PostgreSQL 15 manual. From loosest to tightest:

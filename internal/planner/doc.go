@@ -1,8 +1,9 @@
 // Package planner builds the typed plan of a job, and turns it into the Graph that lanes execute.
 //
-// A [Builder] creates all nodes, from the sources down. It resolves the names of each operator, and asks its
-// operator.Kind for the columns and traits of its result. SQL is lowered straight to a builder, in [Compile]. [Bind]
-// passes the operators that a Go program has written to one. These passes then run over the typed plan:
+// A [Builder] creates all nodes, from the sources down. It resolves the names of each operator, and
+// asks its operator.Kind for the columns and traits of its result. SQL is lowered straight to a
+// builder, in [Compile]. [Bind] passes the operators that a Go program has written to one. These
+// passes then run over the typed plan:
 //
 //  1. plaincopy.go  remove the state of the captured tables that are only copied
 //  2. columns.go    prune the columns and nested fields that nothing reads

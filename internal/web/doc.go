@@ -14,6 +14,7 @@
 //	GET  /v1/jobs/NAME/output               Output: the latest rows of each sink
 //	GET  /v1/jobs/NAME/state                Tables of keyed state
 //	GET  /v1/jobs/NAME/state/TABLE?key=K    Rows of a key; without a key, the first rows
+//	POST /v1/jobs/NAME/views                creates and drops client views
 //	POST /v1/jobs/NAME/savepoint, /rescale, /drain and /stop
 //
 // The parameter ?at= selects an earlier checkpoint. All data except worker load is in the bucket,

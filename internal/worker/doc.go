@@ -22,6 +22,6 @@
 //
 //   - At most one snapshot is in flight. Its report covers all lanes and follows its uploads.
 //   - Only committed outputs and dead letters are published.
-//   - After any failure, or without a coordinator, the group stops. All groups then restart from the
-//     committed manifest.
+//   - After any failure, or without a coordinator, the group stops. All groups then restart from
+//     the committed manifest.
 package worker

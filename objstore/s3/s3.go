@@ -6,8 +6,8 @@
 // have the same version: a caller that relies on versions must make each body unique.
 //
 // Reads, unconditional writes and deletes are retried. A conditional write is retried only if the
-// store throttles: an attempt that seems to have failed may have taken effect, which the caller finds
-// out by reading the object back. A large unconditional write is a multipart upload.
+// store throttles: an attempt that seems to have failed may have taken effect, which the caller
+// finds out by reading the object back. A large unconditional write is a multipart upload.
 package s3
 
 import (

@@ -1,9 +1,9 @@
-// Package programs runs the real binaries as their users do, and compares the published output with a
-// brute-force computation: undisturbed, after crashes and signals, with faults in a cluster, and
+// Package programs runs the real binaries as their users do, and compares the published output with
+// a brute-force computation: undisturbed, after crashes and signals, with faults in a cluster, and
 // with wrong input.
 //
-// Package internal/testutil/deal prepares the input, and internal/testutil/oracle and internal/testutil/clicks/expect compute the expected
-// output. They share no code with the engine.
+// Package internal/testutil/deal prepares the input, and internal/testutil/oracle and
+// internal/testutil/clicks/expect compute the expected output. They share no code with the engine.
 package programs
 
 import (

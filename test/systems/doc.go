@@ -1,3 +1,3 @@
-// Package systems runs jobs that name connectors with client libraries, such as PostgreSQL, Kafka and
-// Iceberg. It has the tests of edits, recovery and dry runs that need them.
+// Package systems runs jobs whose connectors need client libraries, such as PostgreSQL, Kafka and
+// Iceberg. It contains the tests of edits, recovery and dry runs that need these systems.
 package systems

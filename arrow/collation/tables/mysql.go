@@ -1,12 +1,13 @@
 //go:build ignore
 
-// This program writes mysql.zip. It takes MySQL's weights from Vitess, and MariaDB's weights and the
-// cases of letters from running servers, with the client mariadb. Vitess is too large to be a
+// This program writes mysql.zip. It takes MySQL's weights from Vitess, and MariaDB's weights and
+// the case mappings from running servers, with the client mariadb. Vitess is too large to be a
 // dependency, so run the program in a module of its own:
 //
 //	cd $(mktemp -d) && cp $SABOT/arrow/collation/tables/mysql.go . && go mod init tables
 //	go get vitess.io/vitess/go/mysql/collations/colldata@v0.24.4
-//	go run mysql.go MYSQL_SOCKET MARIADB_SOCKET allkeys.txt > $SABOT/arrow/collation/tables/mysql.zip
+//	go run mysql.go MYSQL_SOCKET MARIADB_SOCKET allkeys.txt \
+//		> $SABOT/arrow/collation/tables/mysql.zip
 //
 // Unicode's file allkeys.txt only supplies the list of contractions, which is the same in the
 // versions 13 to 15. Package collation describes the formats, in mysqltable.go and mysqlcase.go.

@@ -1,4 +1,5 @@
-// Package nexmarkgen writes Nexmark events to files, as input for examples/nexmark and other engines.
+// Package nexmarkgen writes Nexmark events to files, as input for examples/nexmark and other
+// engines.
 package nexmarkgen
 
 import (

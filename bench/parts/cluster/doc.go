@@ -1,5 +1,5 @@
-// Package cluster benchmarks a multi-process job on a real bucket: throughput, latency, request cost,
-// and downtime during failures and rescaling.
+// Package cluster benchmarks a multi-process job on a real bucket: throughput, latency, request
+// cost, and downtime during failures and rescaling.
 //
 //	Run ── starts ──> coordinators, workers (sabot-bench job ...)
 //	 │                      │ /metrics: requests     │ samples: timestamped sink output

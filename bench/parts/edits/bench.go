@@ -1,9 +1,11 @@
-// Package edits measures an edit that adds a view over a stored table, compared with a new job that builds
-// the same view from the table's source. That job must store the table as well, to retract its old rows.
+// Package edits measures an edit that adds a view over a stored table, compared with a new job that
+// builds the same view from the table's source. That job must store the table as well, to retract
+// its old rows.
 //
-// The source generates its rows, which costs much less than reading a database. Only the edited job gets
-// updates. They pass through the lanes that replay the table, and into another view, which the benchmark
-// keeps reading. Each job runs in a process of its own, and is measured from start to exit.
+// The source generates its rows, which costs much less than reading a database. Only the edited job
+// gets updates. They pass through the lanes that replay the table, and into another view, which the
+// benchmark keeps reading. Each job runs in a process of its own, and is measured from start to
+// exit.
 package edits
 
 import (

@@ -1,5 +1,5 @@
-// Package freshreads measures the time from a commit in PostgreSQL to an answer that includes it, and the cost of
-// creating a client view.
+// Package freshreads measures the time from a commit in PostgreSQL to an answer that includes it,
+// and the cost of creating a client view.
 //
 // Each client increments its own counter, and then reads a view of it with max_staleness = 0. An
 // answer that lacks the increment fails the benchmark. The bucket is in memory, behind a model of

@@ -1,8 +1,9 @@
-// Package invoke measures the invocations of a function whose state exceeds its memory and its disk.
+// Package invoke measures the invocations of a function whose state exceeds its memory and its
+// disk.
 //
-// The job joins changing orders to their customers, and keeps the join and an aggregate. Its bucket is a
-// folder behind a model of S3 and of a function's network link. The invocations run in this process, but
-// share nothing except the disk cache. The first one of each case finds that empty.
+// The job joins changing orders to their customers, and keeps the join and an aggregate. Its bucket
+// is a folder behind a model of S3 and of a function's network link. The invocations run in this
+// process, but share nothing except the disk cache. Each case starts with an empty cache.
 package invoke
 
 import (

@@ -1,8 +1,8 @@
-// Package lake measures the Iceberg sink: appends compared with the Parquet sink, and upserts into a large
-// table.
+// Package lake measures the Iceberg sink: appends compared with the Parquet sink, and upserts into
+// a large table.
 //
-// The keys of the large table are scattered, so that no file can be skipped by its bounds. The upserts begin
-// with an empty cache. Each job runs in a process of its own.
+// The keys of the large table are scattered, so that no file can be skipped by its bounds. The
+// upserts begin with an empty cache. Each job runs in a process of its own.
 package lake
 
 import (

@@ -1,9 +1,11 @@
-// Package lookups measures lookups by key and by an indexed column through the Postgres wire protocol,
-// compared with PostgreSQL. It also measures COPY, and the memory of a server with many clients.
+// Package lookups measures lookups by key and by an indexed column through the Postgres wire
+// protocol, compared with PostgreSQL. It also measures COPY, and the memory of a server with many
+// clients.
 //
-// Both servers have the same rows. One client sends them the same random keys in alternating rounds,
-// and checks each answer. A first pass over the keys fills the caches, and is reported separately.
-// Only the CPU time of the servers counts. It is read from /proc, so they must run on this machine.
+// Both servers store the same rows. One client sends them the same random keys in alternating
+// rounds, and checks each answer. A first pass over the keys fills the caches, and is reported
+// separately. Only the CPU time of the servers counts. It is read from /proc, so they must run on
+// this machine.
 package lookups
 
 import (

@@ -1,9 +1,9 @@
 // Package dbsp compares the CPU time of views over changing tables with that of Feldera's DBSP.
 //
-// The Cargo project in this folder has a handwritten circuit for each view. Both engines read the same
-// files of Debezium events, and must end with the same rows. Each runs in a process of its own with one
-// worker, and is measured from start to exit. Sabot checkpoints to a folder every second, and skips
-// redelivered events by their log positions. DBSP does neither.
+// The Cargo project in this folder has a handwritten circuit for each view. Both engines read the
+// same files of Debezium events, and must end with the same rows. Each runs in a process of its own
+// with one worker, and is measured from start to exit. Sabot checkpoints to a folder every second,
+// and skips redelivered events by their log positions. DBSP does neither.
 package dbsp
 
 import (

@@ -1,4 +1,5 @@
-// Package nexmark measures each Nexmark query in a child process and checks the result against an oracle.
+// Package nexmark measures each Nexmark query in a child process and checks the result against an
+// oracle.
 package nexmark
 
 import (

@@ -1,13 +1,14 @@
 // Package tpcc measures a job that keeps 13 reports current over a PostgreSQL database with the
-// transactions of TPC-C. That combination is the idea of the CH benchmark (Cole et al., DBTest 2011).
-// The tables are smaller than either specification requires, so the results are not comparable with
-// published results.
+// transactions of TPC-C. That combination is the idea of the CH benchmark (Cole et al., DBTest
+// 2011). The tables are smaller than either specification requires, so the results are not
+// comparable with published results.
 //
-// The benchmark has two phases. The job first builds the reports from a snapshot, which shows how often
-// it stores each row. It then follows a slow stream of transactions, which shows the fixed cost of a
-// commit. After each phase, every report must equal PostgreSQL's answer.
+// The benchmark has two phases. The job first builds the reports from a snapshot, which shows how
+// often it stores each row. It then follows a slow stream of transactions, which shows the fixed
+// cost of a commit. After each phase, every report must equal PostgreSQL's answer.
 //
-// CPU times are read from /proc, so the server must run on this Linux machine, and be otherwise idle.
+// CPU times are read from /proc, so the server must run on this Linux machine, and be otherwise
+// idle.
 package tpcc
 
 import (

@@ -1,8 +1,8 @@
-// Package tpch runs the 22 queries of TPC-H, once and as materialized views, and compares their results
-// and CPU times with those of DuckDB.
+// Package tpch runs the 22 queries of TPC-H, once and as materialized views, and compares their
+// results and CPU times with those of DuckDB.
 //
-// The repository contains neither the data nor the queries. "make tpch" installs a generator for the
-// first, and extracts the second from DuckDB's extension.
+// The repository contains neither the data nor the queries. "make tpch" installs a generator for
+// the first, and extracts the second from DuckDB's extension.
 package tpch
 
 import (

@@ -1,5 +1,5 @@
-// Package glue provides the AWS Glue Data Catalog for package iceberg. Athena and Redshift find tables
-// through it.
+// Package glue provides the AWS Glue Data Catalog for package iceberg. Athena and Redshift find
+// tables through it.
 //
 //	iceberg.Table{Catalog: glue.Catalog{}, Name: "shop.totals", URL: "s3://lake/totals"}
 package glue

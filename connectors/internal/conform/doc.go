@@ -4,6 +4,6 @@
 // integer column as floats if it contains a null, and a list that is always empty has elements of
 // the null type. Merge finds a type for all files, and Batch converts each file's rows to it.
 //
-// Export converts in the other direction, to the types that Parquet and Arrow files have. Either way,
-// a type that the files lack is converted through its text form.
+// Export converts in the other direction, to the types that Parquet and Arrow files have. Either
+// way, a type that the files lack is converted through its text form.
 package conform

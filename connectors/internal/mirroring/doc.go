@@ -1,11 +1,12 @@
-// Package mirroring has the parts that all implementations of connectors.MirrorSink need. The sink
-// of a mirrored table is an ordinary sink, whose destination also follows the columns of its outputs.
+// Package mirroring contains the code that the implementations of connectors.MirrorSink share. The
+// sink of a mirrored table is an ordinary sink, whose destination also follows the columns of its
+// outputs.
 //
 // A mirror has a sink for each of its tables, most of which are idle at any time. They borrow their
 // connections and caches from one [Pool], so that these do not grow with the number of tables.
 //
-// A sink may replace columns and keys only with an output that truncates, and must know that before it writes
-// a row. [Rows] looks ahead for it.
+// A sink may replace columns and keys only with an output that truncates, and must know that before
+// it writes a row. [Rows] looks ahead for a truncation.
 //
 // A mirror may keep the rows that its tables delete. [Marks] turns stored rows into deleted ones.
 //

@@ -1,4 +1,5 @@
-// Package plancheck compares a table in a database's catalog with the columns and the key in a job's plan.
+// Package plancheck compares a table in a database's catalog with the columns and the key in a
+// job's plan.
 package plancheck
 
 import (

@@ -1,7 +1,7 @@
 // Package debian unpacks the packages of a Debian release for any architecture, without dpkg.
 //
-// It runs no maintainer scripts, so it suits libraries and interpreters, but not services. It checks
-// each package against the mirror's index, and relies on TLS for the index itself.
+// It runs no maintainer scripts, so it suits libraries and interpreters, but not services. It
+// checks each package against the mirror's index, and relies on TLS for the index itself.
 package debian
 
 import (

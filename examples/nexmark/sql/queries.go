@@ -1,5 +1,5 @@
-// Package nexmarksql has the Nexmark queries in SQL. They publish the same rows as those of package
-// queries. To run one from the command line, put tables.sql in front of it.
+// Package nexmarksql contains the Nexmark queries in SQL. They publish the same rows as those of
+// package queries. To run one from the command line, put tables.sql in front of it.
 package nexmarksql
 
 import (

@@ -1,5 +1,5 @@
-// Package glue provides the AWS Glue Schema Registry for the message formats. It is a package of its own,
-// so that only the jobs that use it link the AWS credential chain.
+// Package glue provides the AWS Glue Schema Registry for the message formats. It is a package of
+// its own, so that only the jobs that use it link the AWS credential chain.
 //
 //	avro.Format{Registry: &glue.Registry{Name: "shop"}}
 //

@@ -1,8 +1,8 @@
 // Package redirect is the redirect policy of Sabot's HTTP clients.
 //
 // The default policy of net/http loses data and leaks secrets. It turns a POST into a GET without a
-// body, whose success then looks like the success of the POST, and it forwards custom headers to any
-// host. We follow a redirect only if it repeats the same request on the same server.
+// body, whose success then looks like the success of the POST, and it forwards custom headers to
+// any host. Sabot follows a redirect only if it repeats the same request on the same server.
 package redirect
 
 import (

@@ -1,6 +1,6 @@
-// Package recovery implements the recover command. It explains a savepoint.Diagnosis to the user, and
-// carries it out after confirmation. It needs only the bucket: steps that need the job's program,
-// such as reconciling sinks, are left to the next start.
+// Package recovery implements the recover command. It explains a savepoint.Diagnosis to the user,
+// and carries it out after confirmation. It needs only the bucket: steps that need the job's
+// program, such as reconciling sinks, are left to the next start.
 //
 // The command thus works without the job's secrets, and a function or a cluster needs no one-time
 // flag.

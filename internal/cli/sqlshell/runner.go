@@ -1,5 +1,6 @@
-// Package sqlshell runs SQL statements and prints their results: from a script, or from an interactive
-// shell with history and completion. It also implements SUBSCRIBE for inputs without checkpoints.
+// Package sqlshell runs SQL statements and prints their results: from a script, or from an
+// interactive shell with history and completion. It also implements SUBSCRIBE for inputs without
+// checkpoints.
 package sqlshell
 
 import (

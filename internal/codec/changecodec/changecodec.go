@@ -1,10 +1,13 @@
-// Package changecodec carries connectors.Changes from a source's lane to the operator that applies them.
+// Package changecodec carries connectors.Changes from a source's lane to the operator that applies
+// them.
 //
-// Batches and exchanges transport only columns, so the changes become the last columns of a source's rows:
-// TimeColumn for the history of a table, GapsColumn, VersionColumn if the changes have versions, and
-// connectors.OpColumn with the kind of each change. Neither connectors nor jobs see these columns.
+// Batches and exchanges transport only columns, so the changes become the last columns of a
+// source's rows: TimeColumn for the history of a table, GapsColumn, VersionColumn if the changes
+// have versions, and connectors.OpColumn with the kind of each change. Neither connectors nor jobs
+// see these columns.
 //
-// Only a plain copy passes connectors.OpColumn on to its sink. Its rows have no gaps, so it lacks GapsColumn.
+// Only a plain copy passes connectors.OpColumn on to its sink. Its rows have no gaps, so it lacks
+// GapsColumn.
 package changecodec
 
 import (

@@ -6,8 +6,8 @@
 //
 // Arrays become lists, and objects become structs. An object with many names, few of which occur
 // together, has data as its keys and becomes a map. Anything else is json: a field whose JSON type
-// varies, an object that is always empty, the elements of a list that is always empty, and any value
-// beyond the limits on a schema's depth and size.
+// varies, an object that is always empty, the elements of a list that is always empty, and any
+// value beyond the limits on a schema's depth and size.
 package infer
 
 import (

@@ -1,5 +1,5 @@
 // Package fresh lets a reader wait until a job has committed all earlier input. This operation is
-// called a sync. The job's side of it is coord.Driver.Sync, and ADR 365 has the protocol.
+// called a sync. The job's side of it is coord.Driver.Sync, and ADR 365 describes the protocol.
 //
 // A [Client] finds the job through its bucket:
 //
@@ -16,10 +16,10 @@
 //
 //   - Only a call that began after a request may satisfy it. An earlier one may have probed the
 //     sources before the write that the reader must see.
-//   - A client has at most one call in flight for each job. Requests that arrive meanwhile share the
-//     next one.
-//   - A reply counts only if the manifest in the bucket has the reply's basis, and at least its epoch.
-//     Otherwise the job has been restored or edited, and the client asks again.
+//   - A client has at most one call in flight for each job. Requests that arrive meanwhile share
+//     the next one.
+//   - A reply counts only if the manifest in the bucket matches the reply's basis, and has reached
+//     the reply's epoch. Otherwise the job has been restored or edited, and the client asks again.
 //   - The producers of a follower are synced before the follower.
 //
 // Clocks decide only when the client gives up, and whether a reader that accepts stale rows can

@@ -9,11 +9,11 @@
 // and tells an idle invocation that it has a failure to resolve. A run clears the mark when it ends
 // cleanly, or with a commit after coord.RecoveryTime.
 //
-// An idle job commits nothing, so its manifest cannot tell a job that has caught up from one that is
-// stuck or gone. The leader of a job with views or mirrors therefore writes the JSON object PULSE,
-// which says up to which time the views reflect the input: once a minute, whenever the job falls
-// behind or catches up, and at the end of the process. The pulse of a function also has its schedule,
-// and the alias through which readers wake it.
+// An idle job commits nothing, so its manifest cannot tell a job that has caught up from one that
+// is stuck or gone. The leader of a job with views or mirrors therefore writes the JSON object
+// PULSE, which says up to which time the views reflect the input: once a minute, whenever the job
+// falls behind or catches up, and at the end of the process. On Lambda, PULSE also records the
+// schedule, and the alias through which readers wake the function.
 //
 // Nothing here affects a job's results. FAILURES and PULSE may be deleted at any time.
 //

@@ -1,5 +1,5 @@
-// Package mirrors describes the mirrors of a job for people: in its status, its metrics and its
-// summary.
+// Package mirrors summarizes the tables of a job's mirrors for the status, the metrics and the
+// final summary of a run.
 //
 // The stored plan says which tables exist and which are set aside, and the manifest how far each
 // has been read. A mirror may have thousands of tables, so all text here has a bounded length, and

@@ -1,12 +1,13 @@
 // Package relay gives a source that listens, such as an HTTP source, a fixed address in a cluster.
 //
-// Only the worker that reads the source listens, and the source moves as workers come and go. A load
-// balancer cannot follow it: ECS replaces the tasks that fail a health check, and Kubernetes waits for
-// them. So the coordinators, which know the worker, accept the connections and forward their bytes.
+// Only the worker that reads the source listens, and the source moves as workers come and go. A
+// load balancer cannot follow it: ECS replaces the tasks that fail a health check, and Kubernetes
+// waits for them. So the coordinators, which know the worker, accept the connections and forward
+// their bytes.
 //
-// The relay interprets nothing. TLS, the token and the acknowledgement after a commit remain between
-// the sender and the source. If the relay cannot reach the worker, it closes the connection, and the
-// sender retries as after any other lost connection.
+// The relay interprets nothing. TLS, the token and the acknowledgement after a commit remain
+// between the sender and the source. If the relay cannot reach the worker, it closes the
+// connection, and the sender retries as after any other lost connection.
 package relay
 
 import (

@@ -26,7 +26,7 @@ const (
 	pollInterval  = 50 * time.Millisecond
 )
 
-// Create implements Keeper.
+// Create implements PinEditor.
 func (l Live) Create(ctx context.Context, id, name string) error {
 	send := func(ctx context.Context, c *control.Client) error {
 		_, err := c.Savepoint(ctx, &controlpb.SavepointRequest{Id: id, Name: name})
@@ -35,7 +35,7 @@ func (l Live) Create(ctx context.Context, id, name string) error {
 	return l.await(ctx, send, id, func(p *pb.Pin) bool { return p != nil && p.Written })
 }
 
-// Remove implements Keeper.
+// Remove implements PinEditor.
 func (l Live) Remove(ctx context.Context, id string) error {
 	send := func(ctx context.Context, c *control.Client) error {
 		_, err := c.RemoveSavepoint(ctx, &controlpb.RemoveSavepointRequest{Id: id})
@@ -44,7 +44,7 @@ func (l Live) Remove(ctx context.Context, id string) error {
 	return l.await(ctx, send, id, func(p *pb.Pin) bool { return p == nil })
 }
 
-// Clone implements Keeper.
+// Clone implements PinEditor.
 func (l Live) Clone(ctx context.Context, of, id, job string) error {
 	send := func(ctx context.Context, c *control.Client) error {
 		_, err := c.Clone(ctx, &controlpb.CloneRequest{Of: of, Id: id, Job: job})

@@ -86,7 +86,7 @@ func (t *term) commit(ctx context.Context, body *pb.Manifest) error {
 	return nil
 }
 
-// Create implements Keeper.
+// Create implements PinEditor.
 func (o Offline) Create(ctx context.Context, id, name string) error {
 	if err := errors.Join(checkpoint.CheckPinID(id), checkpoint.CheckPinName(name)); err != nil {
 		return err
@@ -116,7 +116,7 @@ func next(manifest *pb.Manifest) *pb.Manifest {
 	return c
 }
 
-// Remove implements Keeper.
+// Remove implements PinEditor.
 func (o Offline) Remove(ctx context.Context, id string) error {
 	return o.lead(ctx, func(t *term) error {
 		body := checkpoint.TakeOver(t.manifest)
@@ -125,7 +125,7 @@ func (o Offline) Remove(ctx context.Context, id string) error {
 	})
 }
 
-// Clone implements Keeper.
+// Clone implements PinEditor.
 func (o Offline) Clone(ctx context.Context, of, id, job string) error {
 	return o.lead(ctx, func(t *term) error {
 		body := checkpoint.TakeOver(t.manifest)

@@ -7,10 +7,10 @@
 // # Finding candidates
 //
 // A table is compared in steps, each of which covers some ranges of its key. Both sides sum the
-// hashes of the rows in each range. A range with different sums is divided by the hashes of its
-// keys, again and again, until few enough rows are left to fetch them.
+// hashes of the rows in each range. A range with different sums is split recursively by key hash,
+// until few enough rows are left to fetch them.
 //
-// # Confirming them
+// # Confirming candidates
 //
 // The two sides are read at different times, so any row that is being written may differ. A
 // candidate is reported only if the job has twice caught up and published without writing it, and

@@ -4,7 +4,8 @@
 // canonical JSON text. An item is a slice of that text, so no document is ever decoded as a whole.
 //
 //	path, err := jsonpath.Parse(meter, `$.items[*] ? (@.price > $min).name`)
-//	names, err := path.Query(document, jsonpath.Options{Meter: meter, Variables: []byte(`{"min":5}`)})
+//	options := jsonpath.Options{Meter: meter, Variables: []byte(`{"min":5}`)}
+//	names, err := path.Query(document, options)
 //
 // # Errors
 //
@@ -15,5 +16,5 @@
 // # Limits
 //
 // A path can produce exponentially many items. The Meter sees all work and memory, and may panic to
-// end an evaluation. Templates of the method datetime have only numeric fields.
+// end an evaluation. Templates of the method datetime support only numeric fields.
 package jsonpath

@@ -17,9 +17,9 @@
 // A [Limit] bounds the temporary values of an evaluation, and can interrupt it between two rows.
 //
 // Integers are computed as int64, and then checked against the width of their type. A uint64 above
-// that range fails its row. An operation on an integer and a float is computed as float64.
-// Exact fractions are 128-bit decimals if the types of the
-// operands bound the result, and otherwise have any size. Types, rounding and errors follow Postgres 15.
+// that range fails its row. An operation on an integer and a float is computed as float64. Exact
+// fractions are 128-bit decimals if the types of the operands bound the result, and
+// arbitrary-precision numerics otherwise. Types, rounding and errors follow Postgres 15.
 //
 // Each function is one entry in a table that catalog.go lists, with its [Traits].
 package kernel

@@ -1,5 +1,5 @@
-// Package autoscale samples the load of a job on its leader, and recommends a number of workers. The
-// model is in package scaling.
+// Package autoscale samples the load of a job on its leader, and recommends a number of workers.
+// The model is in package scaling.
 package autoscale
 
 import (

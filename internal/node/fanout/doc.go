@@ -1,6 +1,6 @@
 // Package fanout spreads a backlog over short-lived tasks, such as Lambda invocations. Tasks accept
-// no connections and may not run at the same time, so a checkpoint runs as waves in which no
-// task waits for another. A wave has all stages that are equally far from the sources; see
+// no connections and may not run at the same time, so a checkpoint runs as waves in which no task
+// waits for another. A wave consists of all stages that are equally far from the sources; see
 // checkpoint.Flow.Waves.
 //
 // Tasks use the cluster protocol. The invocation runs an ordinary coord.Driver, and a task runs an
@@ -9,9 +9,9 @@
 //
 //	coord.Machine <─> slot <─ request, reply ─> session <─> worker.Worker
 //
-// A slot is a proxy for a worker and buffers the coordinator's messages. When the earlier waves have
-// ended, they become the request of a task. Serve replays them to a new worker, and replies with
-// the worker's messages. Watch decides when to fan out, and Run drives the checkpoints.
+// A slot is a proxy for a worker and buffers the coordinator's messages. When the earlier waves
+// have ended, they become the request of a task. Serve replays them to a new worker, and replies
+// with the worker's messages. Watch decides when to fan out, and Run drives the checkpoints.
 //
 // # Invariants
 //
@@ -21,7 +21,7 @@
 //   - Run ends the generation before it returns, which makes the objects of failed tasks
 //     collectable.
 //   - A task cannot fail the job. If tasks keep failing, Run gives up, and the invocation continues
-//     alone. It then meets any real error itself.
+//     alone. If the error is real, the invocation then encounters it too.
 //
 // The package knows no cloud service. Package lambda provides the Invoker.
 package fanout

@@ -30,7 +30,7 @@
 //	                  key, value     ->  a row count per spelling; see distinctSpellings
 //	ranked values     key, value     ->  row count, in value order; see multiset
 //
-// So may windows, for the lists that would not fit into memory:
+// Windows may have a value table too, for lists that would not fit into memory:
 //
 //	window values     key, time, value  ->  count; see ExternalValues
 //

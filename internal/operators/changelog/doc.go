@@ -10,7 +10,8 @@
 //	resultWriter  passes upserts on to a sink        key -> row
 //	materializer  the same, if keys may collide      key -> row, duplicates
 //
-// The first two correspond to Flink's ChangelogNormalize and SinkUpsertMaterializer.
+// The first two correspond to Flink's ChangelogNormalize and SinkUpsertMaterializer. The package
+// also implements backfills, which replay stored rows for a new result; see BackfillKind.
 //
 // # Invariants
 //

@@ -1,5 +1,6 @@
-// Package external has the operators that call functions which may block, such as Python code or a
-// service. Both replace a column of encoded arguments with the answers, and block their lane meanwhile.
+// Package external implements the operators that call functions which may block, such as Python
+// code or a service. Both replace a column of encoded arguments with the answers, and block their
+// lane meanwhile.
 //
 // The operator of [CallKind] has no state. It serves append-only rows and immutable functions.
 //
@@ -13,7 +14,7 @@
 //   - The function is called only for arguments without an entry.
 //   - Failures are stored too. Otherwise a row might be retracted that has never been emitted.
 //   - An entry is deleted only at a barrier, and only if its count is zero. Between barriers, a
-//     retraction may overtake its insert, so zero does not yet mean that no row has the answer.
+//     retraction may overtake its insert, so zero does not yet mean that no row uses the answer.
 //
 // # Rationale
 //

@@ -23,7 +23,8 @@
 //
 //   - At every barrier, the emitted results match the accumulators. Results therefore need not be
 //     stored: the row to retract is recomputed just before a group first changes.
-//   - A group whose sum is out of range has a failure in place of its result, until the sum returns.
+//   - A group whose sum is out of range has a failure in place of its result, until the sum
+//     returns.
 //   - A group is deleted when its row count reaches zero, except in a global aggregation, which
 //     always has exactly one result.
 package groupagg

@@ -4,8 +4,9 @@
 // Two operators decide which rows to emit, and share an evaluator that computes their results:
 //
 //   - streaming handles append-only input in event time. It emits each row once, when the watermark
-//     has passed all rows that the result depends on, and then deletes the rows that no later result
-//     needs. If results depend on later rows, the output watermark trails the input watermark.
+//     has passed all rows that the result depends on, and then deletes the rows that no later
+//     result needs. If results depend on later rows, the output watermark trails the input
+//     watermark.
 //   - updating handles changelogs, other orders, and functions of a whole partition. It stores all
 //     rows in order, but no results. A flush finds the spans that the changes affect, and evaluates
 //     them twice: over the old rows for the retractions, and over the new rows for the inserts. It

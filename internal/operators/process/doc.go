@@ -5,8 +5,8 @@
 // rows are processed in arrival order. With InTimeOrder, a reorder buffer holds them until the
 // watermark passes, and rows and timers are interleaved by event time.
 //
-// A function in another process is a udf.BatchHandler. It gets the rows of many keys at once, with their
-// state, so it has only one value and one timer for each key.
+// A function in another process is a udf.BatchHandler. It gets the rows of many keys at once, with
+// their state, so it has only one value and one timer for each key.
 //
 // # State
 //

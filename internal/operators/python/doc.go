@@ -1,13 +1,14 @@
 // Package python runs the user's Python code in child processes, which need only Python's standard
 // library. The code is not sandboxed.
 //
-// A child reads one line of JSON per request from descriptor 3, and answers on descriptor 4, so that print cannot
-// corrupt the exchange. It exits when the pipe closes. If it crashes or is interrupted, it writes its traceback to
-// descriptor 5.
+// A child reads one line of JSON per request from descriptor 3, and answers on descriptor 4, so
+// that print cannot corrupt the exchange. It exits when the pipe closes. If it crashes or is
+// interrupted, it writes its traceback to descriptor 5.
 //
-//	{"id", "kind", ...}  ->  {} or {"error"}    creates the class Runner of the module runner/KIND.py
+//	{"id", "kind", ...}  ->  {} or {"error"}    creates the Runner of the module runner/KIND.py
 //	{"id", ...}          ->  the result of that runner's method call
 //
-// A nested value is an array of its children; see Shape. After a second, a function answers the rows that it has
-// done, and the rest is sent again. The timeout therefore applies to a row, regardless of the size of its batch.
+// A nested value is an array of its children; see Shape. After a second, a function returns the
+// results that it has so far, and the remaining rows are sent again. The timeout therefore applies
+// to a row, regardless of the size of its batch.
 package python

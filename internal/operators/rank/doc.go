@@ -2,8 +2,8 @@
 //
 // Top-N is incremental maintenance of a top-k view, like Flink's rank operators and RisingWave's
 // TopN executors. For a changelog, it stores all rows in order, and reads only the first N of a
-// key. A change beyond them reads no more than that, and a key may be larger than memory. With ties, so may its
-// result.
+// key. A change beyond them reads no more than that, and a key may be larger than memory. With
+// ties, so may its result.
 //
 // # State
 //

@@ -29,7 +29,8 @@
 // # Invariants
 //
 //   - Both layouts produce the same segment format, so an operator can switch between them.
-//   - Equality is SQL's IS NOT DISTINCT FROM: nulls are equal, and so are NaNs. However, values must
-//     be written alike, so that retracting 1.0 does not remove 1.00, and an update from 0 to -0 is one.
+//   - Equality is SQL's IS NOT DISTINCT FROM: nulls are equal, and so are NaNs. However, the
+//     representations must match too, so that retracting 1.0 does not remove 1.00, and replacing 0
+//     with -0 counts as a change.
 //   - Row hashes, fingerprints and sort keys are part of stored keys and must never change.
 package rowstore

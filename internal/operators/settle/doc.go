@@ -1,8 +1,10 @@
-// Package settle lets a relational operator process the open windows of a stream with bounded state.
+// Package settle lets a relational operator process the open windows of a stream with bounded
+// state.
 //
-// An aggregation, a top-N or a window function over changing rows keeps its state forever, and its results have no
-// event time. If a key column is the event time of all rows of a group, the watermark closes that group. [Kind] wraps
-// the operator, and adds what it takes to make use of that; see plan.Node.ClosesAt:
+// An aggregation, a top-N or a window function over changing rows keeps its state forever, and its
+// results have no event time. If a key column is the event time of all rows of a group, the
+// watermark closes that group. [Kind] wraps the operator, and adds the following behavior; see
+// plan.Node.ClosesAt:
 //
 //   - A row of a closed group is late.
 //   - The results have the event time of their group.

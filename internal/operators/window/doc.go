@@ -11,7 +11,8 @@
 // in the output. Everywhere else, a pane is the partial aggregates of one slice. Package
 // calendar computes all bounds; with months or a time zone, slices differ in length.
 //
-// With plan.WindowSpec.Early, the result is a changelog that also has the open windows; see early.go.
+// With plan.WindowSpec.Early, the result is a changelog that also has the open windows; see
+// early.go.
 //
 // Four optimizations reduce the work:
 //

@@ -1,4 +1,5 @@
-// Package hybrid implements the source that reads one input to its end, and then another; see sabot.Then.
+// Package hybrid implements the source that reads one input to its end, and then another; see
+// sabot.Then.
 package hybrid
 
 import (

@@ -18,9 +18,9 @@
 // cannot apply a column change. The reader starts one on its own if the log does not account for
 // all changes to the rows.
 //
-// A table may have its own sink and its own plan.MirrorChanges, which say how its destination differs
-// from it: by added columns, by deleted rows that stay, or by ignored changes. Its source adds the
-// columns, and its sink keeps the rows. An edit of these options begins a copy.
+// A table may have its own sink and its own plan.MirrorChanges, which add columns, keep deleted
+// rows or ignore some changes. The source adds the columns, and the sink keeps the rows. Editing
+// these options starts a new copy of the table.
 //
 // A mirror without a destination is on demand: Expand adds nothing, and only the tables that
 // statements read have sources. The plan lists the others with their columns, for the SQL server.

@@ -1,9 +1,9 @@
 // Package backend adds to a SQL session the state that a Postgres backend keeps between statements:
 // the transaction, prepared statements and portals. A cursor is a portal.
 //
-// Each statement runs in a transaction: a block from BEGIN, or else an implicit one that Sync ends. Writes
-// take effect at once, so a rollback fails if it would have to undo one. The exception are statements that
-// change a job: in a block, they form one edit at COMMIT. See ADR 300.
+// Each statement runs in a transaction: a block from BEGIN, or else an implicit one that Sync ends.
+// Writes take effect at once, so a rollback fails if it would have to undo one. Statements that
+// change a job are the exception: in a block, they form one edit at COMMIT. See ADR 300.
 package backend
 
 import (

@@ -1,9 +1,9 @@
 // Package binder resolves the names and types of a query, and translates it to package algebra.
 //
 // It follows the rules of PostgreSQL 15 for scopes, column names, grouping and result types. Scalar
-// expressions go through parser.Lowering and package kernel. The binder replaces only
-// what needs a query: columns, aggregates, window functions, set-returning functions and subqueries. Each
-// of these becomes a column, and select.go adds the operators that compute it.
+// expressions go through parser.Lowering and package kernel. The binder replaces only what needs a
+// query: columns, aggregates, window functions, set-returning functions and subqueries. Each of
+// these becomes a column, and select.go adds the operators that compute it.
 //
 // Errors have the type *parser.Error. Inside the package they are panics, as in the parser.
 package binder

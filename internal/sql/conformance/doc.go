@@ -1,4 +1,4 @@
-// Package conformance has only tests. They compare the answers of package session with those of Postgres:
-// with answers that are recorded in testdata/slt, and for random queries with a running server. They
-// also run the sqllogictest suites of other projects.
+// Package conformance tests that package session gives the same answers as Postgres. Fixed queries
+// are compared with the answers recorded in testdata/slt, and random queries with a running server.
+// The tests also run the sqllogictest suites of other projects.
 package conformance

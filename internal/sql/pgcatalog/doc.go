@@ -1,8 +1,8 @@
 // Package pgcatalog provides pg_catalog and information_schema as PostgreSQL 15 defines them.
 //
-// The folder recorded has the output of a real server: the columns of all system tables and views,
-// the signatures of all functions, and built-in objects such as types. TestRecorded compares it
-// with a server, and writes it again with -record. The code adds only the rows of Sabot's own
+// The folder "recorded" contains the output of a real server: the columns of all system tables and
+// views, the signatures of all functions, and built-in objects such as types. TestRecorded compares
+// it with a server, and writes it again with -record. The code adds only the rows of Sabot's own
 // objects, so a table for something that Sabot lacks is empty.
 //
 // A table is built when a statement names it. A function expands to an expression, mostly a lookup
@@ -18,6 +18,6 @@
 // # Rationale
 //
 // Catalog queries run on the ordinary planner. Matching their text would break, because each
-// version of a client sends other queries. Running Postgres' own definitions of the system views
-// would plan dozens of joins for each query.
+// version of a client sends different queries. Running Postgres' own definitions of the system
+// views would plan dozens of joins for each query.
 package pgcatalog

@@ -1,13 +1,13 @@
 // Package published presents the materialized views that jobs keep in a bucket as tables of a
 // query.
 //
-// A table reads only the rows that its query demands, if it can find them by the view's key or in an index.
-// The conditions become ranges of an index column by column, as in System R (Selinger et al., 1979): single
-// values for the leading columns, and then any intervals. The query still filters and sorts, so a table
-// may return too many rows, but never too few.
+// A table reads only the rows that its query demands, if it can find them by the view's key or in
+// an index. The conditions become ranges of an index column by column, as in System R (Selinger et
+// al., 1979): single values for the leading columns, and then any intervals. The query still
+// filters and sorts, so a table may return too many rows, but never too few.
 //
-// To replace the filter and the sort, the bounds and the order of an index would have to agree with
-// every comparison between types.
+// Omitting the filter and the sort would be safe only if the index agreed with every comparison
+// between different types.
 package published
 
 import (

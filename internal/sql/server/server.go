@@ -1,8 +1,7 @@
-// Package server answers Postgres clients from a session.DB.
+// Package server serves a session.DB over the Postgres wire protocol.
 //
-// psql-wire negotiates TLS and frames the messages. The loop over the
-// messages is our own: see ADR 180. Each connection has a goroutine and a client session. A
-// panic ends only its connection.
+// psql-wire negotiates TLS and frames the messages. This package implements the message loop; see
+// ADR 180. Each connection has a goroutine and a client session. A panic ends only its connection.
 package server
 
 import (

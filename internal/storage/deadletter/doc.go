@@ -1,7 +1,7 @@
 // Package deadletter defines how dead letters are stored, listed and replayed.
 //
 //	JOB/dead/RUN/SNAPSHOT-INDEX.jsonl   one Letter per line
-//	JOB/dead/RUN/SINK-RANGE-OUTPUT-INDEX.jsonl  the rows of an output that its destination has rejected
+//	JOB/dead/RUN/SINK-RANGE-OUTPUT-INDEX.jsonl  rows that a destination has rejected
 //	JOB/replays/RUN/NUMBER.json         a request: the names of the files to replay
 //	JOB/repairs/RUN/SNAPSHOT-INDEX.jsonl  the letters of earlier files whose rows no longer fail
 //
@@ -9,9 +9,10 @@
 //
 // # Failures
 //
-// A letter about a row of a changelog is a failure, and has a Node. It ends when the row is retracted.
-// Lanes upload [Changes] to the failures, which [Consolidate] sums up over whole source transactions.
-// The failures that remain become dead letters, and those that have ended become repairs.
+// A letter about a row of a changelog is a failure, and has a Node. It ends when the row is
+// retracted. Lanes upload [Changes] to the failures, which [Consolidate] sums up over whole source
+// transactions. The failures that remain become dead letters, and those that have ended become
+// repairs.
 //
 // # Replays
 //

@@ -11,8 +11,9 @@
 //	                                                                         └──> queue ──> disk
 //
 // With a disk cache, GETs are aligned to pages and cached by a write-behind goroutine. If the disk
-// cannot keep up, pages are not cached. Keep, Warm and Prefetch fill the cache before anything
-// is read. A gap is not read along if it has a page that is on the disk or in another GET.
+// cannot keep up, pages are not cached. Keep, Warm and Prefetch fill the cache before anything is
+// read. Two ranges are not coalesced if a page between them is already on the disk or in another
+// GET.
 //
 // The fetcher does not retry, and verifies only bytes read from the disk. Callers must verify their
 // own checksums, and call Forget after a mismatch.

@@ -12,7 +12,8 @@
 //
 // A standby does not wait if the holder's port refuses connections just after it has answered: the
 // process has ended. A firewall can look the same, and then costs one needless takeover. It cannot
-// cause a loop, because a standby that never gets an answer from a holder always waits for the lease.
+// cause a loop, because a standby that never gets an answer from a holder always waits for the
+// lease.
 //
 // A holder that loses access to the bucket stops acknowledging pings, so that a standby can take
 // over. If a standby stops pinging, the holder polls STANDBY at the short interval.

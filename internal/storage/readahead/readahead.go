@@ -15,8 +15,8 @@
 //
 // A planned read starts when it fits both the reader's window and the Budget that the readers of a
 // process share. The window starts small and grows by the bytes that are taken, like TCP's slow
-// start, so a consumer that stops early has wasted little. Nothing ever waits for the budget: a read
-// that has not started when it is taken runs at once, in the consumer's own memory.
+// start, so a consumer that stops early has wasted little. Nothing ever waits for the budget: a
+// read that has not started when it is taken runs at once, in the consumer's own memory.
 //
 // The package neither retries nor caches.
 package readahead

@@ -1,7 +1,7 @@
 // Package remotefile gives the decoders of input files random access to objects in a bucket,
 // without making them wait for one request after another.
 //
-// A File serves each read from the first of these that has the bytes:
+// A File serves each read from the first of these that contains the bytes:
 //
 //  1. The parts that were downloaded before it was opened, such as all of a small object.
 //  2. A Plan, by which a columnar decoder announces the spans that it will read side by side.

@@ -1,5 +1,5 @@
 // Package viewlog encodes the changes of a materialized view. The manifest lists them as
-// pb.LogPiece, and package checkpoint has the rules for that list.
+// pb.LogPiece, and package checkpoint maintains that list.
 //
 // # Layout
 //
@@ -19,7 +19,7 @@
 //
 // # Invariants
 //
-// In the order of the log, a change never deletes more copies of a row than the view has. A
+// In the order of the log, a change never deletes more copies of a row than the view contains. A
 // checkpoint may insert a row and delete it again, if a lane has spilled in between, or a source
 // transaction has spanned several checkpoints. Otherwise each row has one change, with its net
 // effect.

@@ -4,8 +4,8 @@
 // request) or afterwards (a lost response), or take effect only at ApplyLate (a delayed request).
 // Kill simulates a crash by failing all later calls.
 //
-// A Network imposes the latency, bandwidth and failures of a remote store, such as S3, and counts the
-// round trips that a caller waits for.
+// A Network imposes the latency, bandwidth and failures of a remote store, such as S3, and counts
+// the round trips that a caller waits for.
 package fault
 
 import (

@@ -1,14 +1,14 @@
-// Package hermetic isolates a test binary from the environment of the user who runs it. The tests of
-// every package import it for its side effect:
+// Package hermetic isolates a test binary from the environment of the user who runs it. The tests
+// of every package import it for its side effect:
 //
 //	import _ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
 //
 // Before any test runs, the package removes all environment variables except those that find tools,
-// and replaces the home folder with an empty one. The time zone is UTC, and the AWS SDK does not ask
-// for an instance role. Processes that a test starts inherit all this.
+// and replaces the home folder with an empty one. The time zone is UTC, and the AWS SDK does not
+// ask for an instance role. Processes that a test starts inherit all this.
 //
-// The exception is the go command, which needs the user's build cache, settings and proxy. A script at
-// the front of PATH restores them for it.
+// The exception is the go command, which needs the user's build cache, settings and proxy. A script
+// at the front of PATH restores them for it.
 //
 // Only test files may import this package, because the tests of Sabot's users must keep their
 // environment.

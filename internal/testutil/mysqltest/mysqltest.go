@@ -1,5 +1,5 @@
-// Package mysqltest starts MySQL and MariaDB servers for tests. It is apart from package servertest,
-// so that the unit tier does not compile their client.
+// Package mysqltest starts MySQL and MariaDB servers for tests. It is separate from package
+// servertest, so that the unit tier does not compile the MySQL client.
 package mysqltest
 
 import (

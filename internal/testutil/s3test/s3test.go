@@ -1,4 +1,5 @@
-// Package s3test serves a bucket from memory through the S3 protocol, behind a model of the network.
+// Package s3test serves a bucket from memory through the S3 protocol, behind a model of the
+// network.
 package s3test
 
 import (

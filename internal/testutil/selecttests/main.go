@@ -6,10 +6,10 @@
 // binary takes longer than most of them run, so it also omits a package if each of its tests calls
 // tier.Integration or tier.Full unconditionally.
 //
-// For the integration tier, it prints the packages, followed by a -run flag. To avoid repeating the unit tier,
-// it selects all tests of integrationOnly, and those that reach tier.Integration or tier.IsUnit in the
-// reference graph. References are matched by name without type checking, which errs on the side of
-// selecting a test.
+// For the integration tier, it prints the packages, followed by a -run flag. To avoid repeating the
+// unit tier, it selects all tests of integrationOnly, and those that reach tier.Integration or
+// tier.IsUnit in the reference graph. References are matched by name without type checking, which
+// errs on the side of selecting a test.
 package main
 
 import (

@@ -1,4 +1,4 @@
-// Stylecheck reports conditions that are hard to read. make lint runs it on the repository:
+// Command stylecheck reports conditions that are hard to read. make lint runs it on the repository:
 //
 //	go run ./internal/testutil/stylecheck FOLDER...
 //

@@ -1,10 +1,11 @@
-// Package tier assigns tests to the unit, integration and full tiers, and lets them wait for conditions.
+// Package tier assigns tests to the unit, integration and full tiers, and lets them wait for
+// conditions.
 //
 // A test belongs to the unit tier unless it calls [Integration] or [Full], or package selecttests
 // assigns its whole package to the integration tier. If it calls [Pick] or [IsUnit], it has a short
-// version in the unit tier and runs again in the integration tier. The environment variable SABOT_TIER
-// names the highest tier that may run: unit (the default), integration, or full, for which all is a
-// synonym.
+// version in the unit tier and runs again in the integration tier. The environment variable
+// SABOT_TIER names the highest tier that may run: unit (the default), integration, or full, for
+// which all is a synonym.
 //
 // Tiers are declared at run time, because build tags would split files by tier, hide code from vet,
 // and compile each package once per tier.

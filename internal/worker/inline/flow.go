@@ -1,16 +1,17 @@
-// Package inline runs the operators of a job on the caller's goroutine, with their state in memory. It has
-// no lanes, checkpoints or bucket, so it starts in microseconds. SQL uses it for one-off queries, and for
-// the materialized views of a session.
+// Package inline runs the operators of a job on the caller's goroutine, with their state in memory.
+// It has no lanes, checkpoints or bucket, so it starts in microseconds. SQL uses it for one-off
+// queries, and for the materialized views of a session.
 //
-// A shuffle only attaches keys to its rows. Sinks must be immediate, and the sources must have no event
-// time.
+// A shuffle only attaches keys to its rows. Sinks must be immediate, and the sources must have no
+// event time.
 //
-// In a plan whose nodes are bounded, [Flow.Run] reads the smaller input of each join first. The keys of
-// that input then filter the other one at its source, and the join stores none of its rows.
+// In a plan whose nodes are bounded, [Flow.Run] reads the smaller input of each join first. The
+// keys of that input then filter the other one at its source, and the join stores none of its rows.
 //
-// A row that an operator rejects fails the result instead of becoming a dead letter. In a changelog, the
-// row may be an intermediate result, such as a quotient by a count that is still 0. Its retraction is
-// rejected for the same reason, so a [Flow] counts rejections by sign, and reports those that remain.
+// A row that an operator rejects fails the result instead of becoming a dead letter. In a
+// changelog, the row may be an intermediate result, such as a quotient by a count that is still 0.
+// Its retraction is rejected for the same reason, so a [Flow] counts rejections by sign, and
+// reports those that remain.
 package inline
 
 import (

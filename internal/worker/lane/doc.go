@@ -24,8 +24,8 @@
 // The lanes keep running while package worker calls Snapshot.Encode and Encoded.AddTo, uploads the
 // packs and reports to the coordinator. The committed manifest comes back through Set.Adopt.
 //
-// For a sync, Set.BeginRound makes each reader probe the end of its input. Set.CaughtUp says when all
-// have reached it, and which snapshot has those rows.
+// For a sync, Set.BeginRound makes each reader probe the end of its input. Set.CaughtUp reports
+// when all readers have reached that end, and which snapshot contains those rows.
 //
 // # Invariants
 //

@@ -10,12 +10,12 @@
 //	frozen    a snapshot has the writes as a segment    Store.Freeze, Frozen.Encode
 //	dropped   that snapshot is committed
 //
-// A read merges the groups that have not been dropped with the committed segments. A write is a put or a
-// tombstone, so it does no harm if both have it.
+// A read merges the groups that have not been dropped with the committed segments. A write is a put
+// or a tombstone, so it does no harm if both a group and a segment contain it.
 //
-// A group is a byte log. The first read indexes the groups in a B-tree, so a copy of a table, which only
-// writes, does not pay for the index.
+// A group is a byte log. The first read indexes the groups in a B-tree, so a copy of a table, which
+// only writes, does not pay for the index.
 //
-// The package does not limit its memory. The lane counts taken groups towards its backpressure, and a
-// reader can be only a few chunks ahead.
+// The package does not limit its memory. The lane counts taken groups towards its backpressure, and
+// a reader can be only a few chunks ahead.
 package readerstate

@@ -21,10 +21,10 @@
 // replay and shrink a failing seed, pass -sim.seed. In TestLiveSeeds, splits also appear, end and
 // disappear, sometimes unread. In TestInvocations, short-lived processes run the job without a
 // lease, as on Lambda. In TestLoggedSeeds, a follower reads the log of a view. In TestEditedSeeds,
-// edits rebuild a view, whose readers must see its old rows until one commit shows all new ones.
-// In TestInlinedSeeds, histories of all these kinds keep small snapshots inside the manifest.
-// In TestSyncedSeeds, clients ask any coordinator for a sync, whose answer must show all earlier input.
-// TestScenarios scripts named protocol cases, and fails if a case is not reached.
+// edits rebuild a view, whose readers must see its old rows until one commit shows all new ones. In
+// TestInlinedSeeds, histories of all these kinds keep small snapshots inside the manifest. In
+// TestSyncedSeeds, clients ask any coordinator for a sync, whose answer must show all earlier
+// input. TestScenarios scripts named protocol cases, and fails if a case is not reached.
 //
 // # Mutation testing
 //
@@ -32,8 +32,8 @@
 // redundant rules, and expects some history to violate an invariant. The following checks are
 // redundant, and no such history is known:
 //
-//   - The run in reports. A fresh start has a new term and generation, which reject them first.
-//     Output names do need the run.
+//   - The run in reports. A job that starts over has a new term and generation, which reject them
+//     first. Output names do need the run.
 //   - The generation in snapshot requests. Connections are FIFO, so a restarted group never
 //     receives a stale request.
 //   - The comparison of bounds when a compaction is applied. Only repartitioning narrows bounds,
@@ -51,7 +51,8 @@
 // The simulation has no disk cache, and splits are never partially truncated. Worker clocks affect
 // no decision. Coordinator clocks jump only forward, because durations use the monotonic clock.
 // Workers report no load, so none is evicted for being slow. Corrupt or missing state, file locks,
-// leases and changed input are tested elsewhere; see "Failure cases" in docs/internals/architecture.md.
+// leases and changed input are tested elsewhere; see "Failure cases" in
+// docs/internals/architecture.md.
 //
 // A zombie can upload after the coordinator's last listing. The final check for garbage therefore
 // sweeps first. Announced shuffle objects must be released without a sweep.

@@ -1,3 +1,3 @@
-// Package clientviews tests the views that clients add to a running job, with files as its input. Package mirrors
-// tests them against Postgres.
+// Package clientviews tests the views that clients add to a running job, with files as its input.
+// Package test/systems/mirrors tests them against Postgres.
 package clientviews

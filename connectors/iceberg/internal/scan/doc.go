@@ -1,9 +1,10 @@
-// Package scan reads the data files of an Iceberg table with package parquet. The source, the sink's
-// compaction and its search for keys all use it, so they agree on the rows of a table.
+// Package scan reads the data files of an Iceberg table with package parquet. The source, the
+// sink's compaction and its search for keys all use it, so they agree on the rows of a table.
 //
 //	files, err := t.FilesOf(ctx, snapshot)
+//	options := scan.Options{Fields: t.CurrentSchema().Fields()}
 //	for _, task := range scan.Plan(t, files) {
-//		rows, err := scan.New(t, cache).Open(ctx, task, scan.Options{Fields: t.CurrentSchema().Fields()})
+//		rows, err := scan.New(t, cache).Open(ctx, task, options)
 //		b, err := rows.Next() // until io.EOF
 //	}
 //
@@ -11,15 +12,15 @@
 //
 // # Columns
 //
-// A field is the value of the file's identity partition, or else the stored field with its ID, or else its
-// initial default, or else null. A file without IDs gets them from the table's name mapping. Values are
-// promoted to the field's current type.
+// A field is the value of the file's identity partition, or else the stored field with its ID, or
+// else its initial default, or else null. A file without IDs gets them from the table's name
+// mapping. Values are promoted to the field's current type.
 //
 // # Deletes
 //
-// All deletes of a data file become one bitmap of row positions before its first row is returned. Equality
-// deletes need a pass over their columns for that. The bitmap makes any position a place to resume, and lets a
-// changelog subtract the deletes of two snapshots whatever their kind.
+// All deletes of a data file become one bitmap of row positions before its first row is returned.
+// Equality deletes need a pass over their columns for that. The bitmap makes any position a place
+// to resume, and lets a changelog subtract the deletes of two snapshots whatever their kind.
 //
 // Only Parquet files can be read, and Puffin files with deletion vectors.
 //

@@ -4,8 +4,8 @@
 // and table map events carry the columns. Any form that is not on the list counts as a change with
 // an unknown effect.
 //
-// A parser with a schema history would fail at each new syntax. Here, unknown syntax costs a copy of
-// the table but never a wrong result, provided that binlog_row_metadata is FULL.
+// A parser with a schema history would fail at each new syntax. Here, unknown syntax costs a copy
+// of the table but never a wrong result, provided that binlog_row_metadata is FULL.
 package statement
 
 import (

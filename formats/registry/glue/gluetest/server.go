@@ -1,4 +1,4 @@
-// Package gluetest runs an imitation of AWS Glue's schema registry, for tests.
+// Package gluetest runs a fake AWS Glue Schema Registry, for tests.
 package gluetest
 
 import (

@@ -2,8 +2,8 @@
 //
 //	go run ./internal/testutil/oracle/check q5 events out
 //
-// The arguments are the query, the folder from sabot-bench nexmark-files, and the output folder. The
-// exit code is 1 if the results differ.
+// The arguments are the query, the folder from sabot-bench nexmark-files, and the output folder.
+// The exit code is 1 if the results differ.
 package main
 
 import (
