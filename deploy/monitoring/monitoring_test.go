@@ -20,7 +20,7 @@ func check(t *testing.T, where, query string) {
 	if _, err := metricsql.Parse(query); err != nil {
 		t.Errorf("%s: %v", where, err)
 	}
-	doc, err := os.ReadFile("../../docs/operate/operations.md")
+	doc, err := os.ReadFile("../../docs/reference/monitoring.md")
 	if err != nil {
 		t.Fatal(err)
 	}

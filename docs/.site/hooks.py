@@ -18,9 +18,16 @@ ROOT = DOCS.parent
 IMAGES = {".png", ".svg", ".jpg", ".gif"}
 
 # The factor on the search score of a page, by its heading in docs/README.md. Other pages have 1.
-SEARCH_BOOSTS = {"Get started": 10, "How-to guides": 10, "Connectors": 10, "Internals": 0.1}
+SEARCH_BOOSTS = {
+    "Get started": 10,
+    "Write a job": 10,
+    "Query the results": 10,
+    "Operate a job": 10,
+    "Connectors": 10,
+    "Internals": 0.1,
+}
 
-INDEX_LINE = re.compile(r"^(?:## (.+)|([^-#\s].{0,38}(?::|\*\*))$|- \[(.+?)\]\(([^()#:]+)\))", re.M)
+INDEX_LINE = re.compile(r"^(?:## (.+)|- \[(.+?)\]\(([^()#:]+)\))", re.M)
 FENCE = re.compile(r"(^ *```.*?^ *```)", re.M | re.S)
 # The first alternative skips code spans.
 LINK = re.compile(r'`[^`\n]*`|(\]\(|\bsrc=")([^()#:\s"]+)(?=[#)"])')
@@ -39,18 +46,15 @@ def uri(path):
 
 
 def on_config(config):
-    """Makes a section of each heading, and a group within it of each line that introduces a list."""
+    """Makes a section of each heading, with the pages that it lists."""
     index = (DOCS / "README.md").read_text()
-    config.nav = section = group = [{"Home": "README.md"}]
-    for heading, label, title, target in INDEX_LINE.findall(index):
+    config.nav = section = [{"Home": "README.md"}]
+    for heading, title, target in INDEX_LINE.findall(index):
         if heading:
-            section = group = []
+            section = []
             config.nav.append({heading: section})
-        elif label:
-            group = []
-            section.append({label.strip("*:"): group})
         else:
-            group.append({title.replace("`", ""): entry((DOCS / target).resolve(), index)})
+            section.append({title.replace("`", ""): entry((DOCS / target).resolve(), index)})
     for heading in SEARCH_BOOSTS.keys() - {title for item in config.nav for title in item}:
         log.warning("the search ranks the section %r, which docs/README.md does not have", heading)
 

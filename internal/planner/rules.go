@@ -27,7 +27,8 @@ type rule struct {
 	apply func(n *Node) string
 }
 
-// rules lists all optimizations. They are independent of each other. docs/operate/planner.md explains each.
+// rules lists all optimizations. They are independent of each other.
+// docs/reference/optimizer.md explains each.
 var rules = []rule{
 	{"predicate-pushdown", pushPredicate},
 	{"limit-pushdown", pushLimit},

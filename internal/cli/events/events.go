@@ -1,7 +1,7 @@
 // Package events writes a command's messages in machine-readable form, for --log-format json.
 //
 // An event is a record of the JSON log that also has the key "event". The Python module depends on
-// these records, and docs/operate/operations.md lists them. Unlike other records, they ignore
+// these records, and docs/reference/monitoring.md lists them. Unlike other records, they ignore
 // --log-level.
 package events
 

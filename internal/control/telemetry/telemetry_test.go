@@ -105,7 +105,7 @@ func TestNamesStay(t *testing.T) {
 			t.Errorf("missing metric %s", name)
 		}
 	}
-	doc, err := os.ReadFile("../../../docs/operate/operations.md")
+	doc, err := os.ReadFile("../../../docs/reference/monitoring.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -113,7 +113,7 @@ func TestNamesStay(t *testing.T) {
 		base, _, _ := strings.Cut(name, "{")
 		base = strings.TrimSuffix(strings.TrimSuffix(base, "_sum"), "_count")
 		if !strings.Contains(string(doc), "`"+base+"`") {
-			t.Errorf("docs/operate/operations.md does not describe %s", base)
+			t.Errorf("docs/reference/monitoring.md does not describe %s", base)
 		}
 		if !slices.Contains(want, name) {
 			t.Errorf("new metric %s: add it to the list; it can never be renamed", name)
