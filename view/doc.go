@@ -41,7 +41,7 @@
 //
 // View.Materialized returns the streams that the job publishes with Stream.View. Unlike the tables
 // above, they have exactly the columns of their stream, and never show part of a source
-// transaction. SQL queries use this method too. View.Freshness tells how far they lag, and
+// transaction. SQL queries use this method too. View.Freshness reports how far the views lag, and
 // whether the job has failed. A view may lack rows that could not be processed, so readers should
 // check Materialized.Omitted, Follower.Omitted or Past.Omitted.
 //

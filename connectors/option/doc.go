@@ -1,8 +1,8 @@
 // Package option lets a connector declare its options for SQL.
 //
 // The SQL front end converts a WITH clause into a tree of [Node] values, and passes the tree to a
-// [Connector]. The dots in a name separate the levels of the tree, so a name such as
-// csv.comma is a path in it. The connector binds each option name to a field, as with package flag:
+// [Connector]. A dotted name such as csv.comma is a path in that tree. The connector binds each
+// option name to a field, as with package flag:
 //
 //	func decodeSink(v option.Value) option.Sink {
 //		var s Sink

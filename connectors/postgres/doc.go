@@ -19,7 +19,8 @@
 //	check that the slot still has the log after the position          slot.go
 //	check that this log continues the position's history              history.go
 //	if rows are left to copy: take a snapshot, replay the log up to
-//	its LSN for the rows copied before, and copy the rest             snapshot.go, copy.go
+//	its LSN for the rows copied before, and copy the rest             snapshot.go, copy.go,
+//	                                                                  copier.go
 //	stream the log, and deliver chunks that end between transactions  stream.go, changes.go
 //	compare the catalog with the position, because the log has no DDL verify.go
 //

@@ -1,4 +1,4 @@
-// Package debezium decodes change events into rows. It reads Debezium's change events, and the
+// Package debezium decodes change events into rows. It reads Debezium's events, and the
 // plain upserts of a compacted topic. Connectors use it; jobs set the options of a connector
 // instead:
 //
