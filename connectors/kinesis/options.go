@@ -25,9 +25,10 @@ func decodeSource(v option.Value) connectors.Source {
 		"compression": (*string)(&s.Compression),
 		// The columns of the messages. Defaults to the format's schema.
 		"columns": &s.Schema,
-		// What becomes of aggregated messages whose keys belong to another shard: drop them if the Kinesis
-		// Producer Library has written them, and otherwise keep them. By default, they are dead letters.
-		"strays": func(v option.Value) { s.Strays = v.OneOf(KeepStrays, DropStrays) },
+		// What becomes of aggregated messages whose keys belong to another shard. Set `drop` if the
+		// Kinesis Producer Library has written them, and otherwise `keep`. By default, they are
+		// dead letters.
+		"strays": &s.Strays,
 		// Where a new run begins: earliest (the default), latest or an RFC 3339 time.
 		"start": &s.Start,
 		"poll":  &s.Poll,
