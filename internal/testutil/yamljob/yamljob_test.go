@@ -29,7 +29,7 @@ func planOf(t *testing.T, job *sabot.Job) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// A job has the integer literals and the sums of SQL, and Go has its own.
+	// The notation has the integer literals and the sums of SQL, and Go has its own.
 	return sqlTypes.ReplaceAllString(string(b), "")
 }
 
