@@ -71,6 +71,25 @@ func TestMissingConnectorsAndFormats(t *testing.T) {
 	}
 }
 
+func TestInvalidMirrors(t *testing.T) {
+	const (
+		from = "from (connector = 'postgres', url = 'postgres://h/d') "
+		to   = "to (connector = 'iceberg', url = 'l/{schema}/{table}') "
+	)
+	for _, c := range []struct{ clauses, want string }{
+		{from + to + "with (tabels = 'a.b')", `(did you mean "tables"?)`},
+		{from + "to (connector = 'file', url = 'out')", "a mirror cannot write to file"},
+		{from + "to (connector = 'tick')", `no connector "tick" that can write`},
+		{"from (connector = 'kafka') " + to, "a mirror cannot read from kafka"},
+		{"from (connector = 'postgres', url = 'postgres://h/d', table = 't') " + to, `cannot have the key "table"`},
+	} {
+		_, err := sqljob.Parse("j.sql", "create mirror m "+c.clauses, nil, Connectors()...).Plan()
+		if !strings.Contains(fmt.Sprint(err), c.want) {
+			t.Errorf("%s: got the error %v, want one with %q", c.clauses, err, c.want)
+		}
+	}
+}
+
 func TestFilesThatNeedAnotherConnector(t *testing.T) {
 	t.Chdir(t.TempDir())
 	const setup = `copy (select 1 n) to 'a.avro';
