@@ -43,9 +43,11 @@ func demonstrate(ctx context.Context, w io.Writer) error {
 	if err := os.MkdirAll(inputDir, 0o777); err != nil {
 		return err
 	}
-	if err := os.Remove(inputFile("week-2")); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	err := os.Remove(inputFile("week-2"))
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
+	isRepeated := err == nil
 	bucket, err := bucketurl.Open(ctx, bucketDir)
 	if err != nil {
 		return err
@@ -60,6 +62,12 @@ func demonstrate(ctx context.Context, w io.Writer) error {
 	count, err := addFlights(ctx, sess, "week-1", "date < '2001-01-08'")
 	if err != nil {
 		return err
+	}
+	if isRepeated { // Step 1 would otherwise report that it discards the second week.
+		var said strings.Builder
+		if err := runJob(ctx, &said, "--fresh", "--yes"); err != nil {
+			return fmt.Errorf("%w\n%s", err, &said)
+		}
 	}
 	fmt.Fprintf(w, "1. %s US flights from a week in 2001 arrive. A process reads them, and keeps its state\n"+
 		"   in a bucket. Here that is the folder %s, instead of S3. Any earlier state of the job is reset.\n\n",
@@ -117,7 +125,7 @@ func jobCommand(ctx context.Context, flags ...string) (*exec.Cmd, error) {
 		return nil, err
 	}
 	cmd := exec.CommandContext(ctx, program, append([]string{"run", "--bucket", bucketDir}, flags...)...)
-	// A variable such as SABOT_FRESH would make the job contradict the explanations.
+	// A variable such as SABOT_AS would make the job contradict the explanations.
 	cmd.Env = slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "SABOT_") })
 	return cmd, nil
 }
