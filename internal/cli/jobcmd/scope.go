@@ -53,15 +53,27 @@ func WithScopes() kong.Option { return kong.WithAfterApply(checkScopes) }
 
 func checkScopes(k *kong.Context) error {
 	command := commandOf(k)
+	onCommandLine := map[*kong.Flag]bool{}
 	for _, p := range k.Path {
-		if p.Flag != nil && !p.Resolved && !Reads(command, p.Flag) {
+		if p.Flag == nil || p.Resolved {
+			continue
+		}
+		onCommandLine[p.Flag] = true
+		if !Reads(command, p.Flag) {
 			return unreadFlagError(command, p.Flag)
+		}
+		if isAction(p.Flag) && p.Flag.IsSlice() && p.Flag.Target.Len() == 0 { // as from an unset shell variable
+			return fmt.Errorf("the value of --%s is empty", p.Flag.Name)
 		}
 	}
 	for _, f := range k.Flags() {
 		variable := "SABOT_" + strings.ToUpper(f.Name)
 		if isAction(f) && asksFor(f, os.Getenv(variable)) {
 			return repeatedActionError(variable, f)
+		}
+		// A consent in the settings is meant for a process. As a request, it would outlive them.
+		if command == "repair" && f.Tag.Has("consent") && !onCommandLine[f] {
+			f.Target.SetZero()
 		}
 	}
 	return nil
