@@ -244,11 +244,29 @@ func (d *inputDescriber) source(ctx context.Context, n *plan.Node, req connector
 		}
 		schema, splits = known.Schema, known.Splits
 	}
+	if err := d.checkRequestedSnapshot(ctx, n, req); err != nil {
+		return Source{}, err
+	}
 	source := Source{Schema: connectors.KeepAnnotations(batch.NormalizeSchema(schema), schema), Splits: splits}
 	if known != nil && !slices.Contains(d.intent.Resnapshot, n.Name) {
 		source.follow(connectors.IdentityOf(known.Schema))
 	}
 	return source, nil
+}
+
+// checkRequestedSnapshot runs the checks of a first start for a table that a request reads again. A
+// resumed source leaves them to its reader, which would fail after the request has been committed.
+func (d *inputDescriber) checkRequestedSnapshot(ctx context.Context, n *plan.Node, req connectors.DescribeRequest) error {
+	isRequested := d.intent.repairs.applied != nil && slices.Contains(d.intent.Resnapshot, n.Name)
+	if !isRequested || req.Known == nil {
+		return nil
+	}
+	if n.IsMirrored() || n.IsMirrorCatalog() {
+		return nil // A mirror sets an unreadable table aside.
+	}
+	req.Known = nil
+	_, _, err := n.Impl.(connectors.Source).Describe(ctx, req)
+	return err
 }
 
 // tables records the schema of each lookup table in the plan. A resumed run keeps the table
