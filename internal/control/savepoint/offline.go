@@ -12,6 +12,7 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/base/clock"
+	"github.com/sabot-stream/sabot/internal/control/request"
 	"github.com/sabot-stream/sabot/internal/storage/lease"
 	"github.com/sabot-stream/sabot/objstore"
 )
@@ -154,6 +155,9 @@ func (o Offline) Restore(ctx context.Context, nameOrID string) (manifest *pb.Man
 		if err != nil {
 			return err
 		}
+		if err := checkNoStartOver(ctx, s, head.Manifest); err != nil {
+			return err
+		}
 		if manifest, rep, err = checkpoint.Restored(head.Manifest, copied, pin); err != nil {
 			return fmt.Errorf("restore %s: %w", nameOrID, err)
 		}
@@ -161,4 +165,19 @@ func (o Offline) Restore(ctx context.Context, nameOrID string) (manifest *pb.Man
 		return t.commit(ctx, manifest)
 	})
 	return manifest, rep, err
+}
+
+// checkNoStartOver fails if the next start would discard the state that is about to be restored.
+func checkNoStartOver(ctx context.Context, s checkpoint.Store, manifest *pb.Manifest) error {
+	all, err := request.Owner.Read(ctx, &s)
+	if err != nil {
+		return err
+	}
+	for _, r := range request.Owner.Pending(all, manifest) {
+		if r.StartOver && r.Run == manifest.Run {
+			return base.WithKind(base.Invalid, fmt.Errorf("job %s has a pending request to start over, which would "+
+				"discard the restored state: withdraw it first with sabot repair %[1]s --cancel", manifest.Job))
+		}
+	}
+	return nil
 }

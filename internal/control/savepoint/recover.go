@@ -195,6 +195,11 @@ func (o Offline) Recover(ctx context.Context, confirmed *Diagnosis) error {
 			len(d.Pins) != len(confirmed.Pins) {
 			return base.WithKind(base.Retry, fmt.Errorf("job %s has changed meanwhile: run the command again", o.Job))
 		}
+		if d.Action != StartOver {
+			if err := checkNoStartOver(ctx, s, d.Manifest); err != nil {
+				return err
+			}
+		}
 		next, _, err := d.Next(o.Clock.Now())
 		if err != nil {
 			return err
