@@ -107,6 +107,10 @@ func (c repairCommand) show(ctx context.Context, manifest *pb.Manifest) error {
 	for _, r := range pending {
 		fmt.Fprintf(out, "Pending: %s.\n", r)
 	}
+	if request.Owner.IsDamaged(ctx, c.store) {
+		fmt.Fprintf(out, "Warning: %s is damaged, so any pending requests are lost. Repeat those that you still need.\n",
+			request.Owner.Key(c.store.Paths))
+	}
 	if len(pending) == 0 {
 		fmt.Fprintln(out, "No repair is pending. Request one with --resnapshot or --fresh.")
 	}

@@ -64,6 +64,12 @@ func (l Log) Read(ctx context.Context, store *checkpoint.Store) ([]Request, erro
 	return all, err
 }
 
+// IsDamaged reports whether the log exists, but cannot be decoded.
+func (l Log) IsDamaged(ctx context.Context, store *checkpoint.Store) bool {
+	all, version, err := l.read(ctx, store)
+	return err == nil && all == nil && version != objstore.Absent
+}
+
 func (l Log) read(ctx context.Context, store *checkpoint.Store) (all []Request, _ objstore.Version, _ error) {
 	body, version, err := l.get(ctx, store)
 	switch {
