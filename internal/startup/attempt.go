@@ -27,6 +27,7 @@ type Attempt struct {
 	Failed []*pb.Rejection
 
 	isLaterTerm  bool
+	isNewScript  bool            // set only if requests of the owner are pending
 	failedBefore []*pb.Rejection // in the term before that
 
 	// ReadStart sets these fields.
@@ -67,6 +68,7 @@ func (a Attempt) NextTerm(failed []*pb.Rejection) Attempt {
 func Begin(ctx context.Context, env *Env, flags Flags, a Attempt, head checkpoint.Head) (Decision, Start, error) {
 	survived := func() {}
 	if !a.isLaterTerm {
+		a.isNewScript = len(request.Owner.Pending(a.ofOwner, head.Manifest)) > 0 && bringsNewScript(env, head.Manifest)
 		a, survived = countAttempt(ctx, env, a, head.Manifest)
 		a.retry = dueForRetry(Intent{Flags: flags, StandbyOf: a.StandbyOf}, head.Manifest, env.Clock.Now())
 	}
@@ -218,7 +220,7 @@ func (a Attempt) After(err error) (Attempt, bool) {
 		a.retry = nil // Nobody has asked for these results, so they must not stop anything.
 		a.findings = findings{}
 	case hasRepair:
-		a.blamed = append(slices.Clip(a.blamed), blamedRepair{repair, f.error})
+		a.blamed = append(slices.Clip(a.blamed), blamedRepair{repair, f.error, f.intent.repairs.withholdsConsent})
 		a.findings = findings{}
 	default:
 		return a, false
@@ -244,6 +246,9 @@ func (a Attempt) explain(err error) error {
 	for _, b := range slices.Backward(a.blamed) {
 		if base.KindOf(b.err) == base.Retry { // After the outage, the repair may let the job start.
 			return b.err
+		}
+		if b.isPostponed {
+			b.err = fmt.Errorf("%w\nA repair and a new script each need their own --allow-state-loss", b.err)
 		}
 		err = fmt.Errorf("the requested repair (%s) has failed: %v\nIt stays pending, unless you withdraw it with "+
 			"sabot repair --cancel. The job cannot start without it either: %w", b.Request, b.err, err)

@@ -18,18 +18,27 @@ type repairs struct {
 	applied  []request.Request
 	refused  []*pb.Outcome
 	deferred bool // further requests must wait for the next start
+	// withholdsConsent is set if only one of the action and the script may lose state.
+	withholdsConsent bool
 }
 
 // blamedRepair is a request with which an attempt has failed.
 type blamedRepair struct {
 	request.Request
 	err error
+	// isPostponed means that the attempt has withheld a consent. The request is not refused, but gets
+	// the next start to itself.
+	isPostponed bool
 }
 
 // withRepairs adds the oldest pending action of the owner to an intent. Each action gets a start of
 // its own, so that neither its consent nor its failure affects another.
 func (a Attempt) withRepairs(in Intent, last *pb.Manifest) Intent {
 	for _, r := range request.Owner.Pending(a.ofOwner, last) {
+		if slices.ContainsFunc(a.blamed, func(b blamedRepair) bool { return b.ID == r.ID && b.isPostponed }) {
+			in.repairs.deferred = true
+			continue
+		}
 		if refusal := a.whyRefused(r, last); refusal != nil {
 			in.repairs.refused = append(in.repairs.refused, r.Outcome(refusal))
 			continue
@@ -39,6 +48,10 @@ func (a Attempt) withRepairs(in Intent, last *pb.Manifest) Intent {
 			if a.isLaterTerm {
 				continue // It answers for a new script, which only a new process can bring.
 			}
+			if a.Own.StartOver {
+				continue // Its sender has not confirmed the loss of the whole run.
+			}
+			in.AllowStateLoss = in.AllowStateLoss || r.AllowStateLoss
 		case !in.IsRepair():
 			in.Action = r.Action
 		case in.HasOnlyRows() && r.HasOnlyRows() && !in.repairs.deferred: // a verification may ask for many tables
@@ -48,10 +61,29 @@ func (a Attempt) withRepairs(in Intent, last *pb.Manifest) Intent {
 			continue
 		}
 		in.repairs.applied = append(in.repairs.applied, r)
-		in.AllowStateLoss = in.AllowStateLoss || r.AllowStateLoss
 		in.Existing = cmp.Or(r.Existing, in.Existing)
 	}
+	return a.withConsent(in)
+}
+
+// withConsent combines the consent for the script, which is in the intent, with the consent of the
+// requested action. An edit cannot tell which of the two causes a loss, so both must accept it.
+func (a Attempt) withConsent(in Intent) Intent {
+	r, _ := in.repairs.suspect()
+	scriptRefuses := a.isNewScript && !in.AllowStateLoss
+	actionRefuses := len(r.Resnapshot)+len(r.Rebuild) > 0 && !r.AllowStateLoss
+	in.AllowStateLoss = in.AllowStateLoss || r.AllowStateLoss
+	if in.AllowStateLoss && !r.StartOver && (scriptRefuses || actionRefuses) {
+		in.AllowStateLoss = false
+		in.repairs.withholdsConsent = true
+	}
 	return in
+}
+
+// bringsNewScript reports whether the program may differ from the one that has committed last.
+func bringsNewScript(env *Env, last *pb.Manifest) bool {
+	stored, err := CommittedPlan(last)
+	return err != nil || stored.Program != env.Job.Outline.Program
 }
 
 // whyRefused returns the reason not to try a request of the owner, or nil.

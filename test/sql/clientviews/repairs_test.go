@@ -254,6 +254,65 @@ func TestRunningJobSettlesRepairs(t *testing.T) {
 	c.want("table shop.n; table shop.total", "1 100")
 }
 
+// newShopWithExpiredClick returns a stopped job whose view n counts two clicks, of which one is gone.
+func newShopWithExpiredClick(t *testing.T) *shop {
+	s := newShop(t, ownView+countClicks)
+	gone := s.write("clicks", `{"page": "cart"}`)
+	s.mustRunOnce()
+	s.must(os.Remove(gone))
+	return s
+}
+
+func TestConsentForAScriptCoversNoRepair(t *testing.T) {
+	tier.Integration(t)
+	s := newShopWithExpiredClick(t)
+	s.repair(request.Request{AllowStateLoss: true}, "pending")
+	s.repair(rebuild("n"), "pending")
+	s.mustRunOnce()
+	s.repair(request.Request{}, "Refused: --rebuild n")
+	s.repair(rebuild("n"), "pending")
+	s.must(s.runOnce(func(o *run.Options) { o.AllowStateLoss = true }))
+	s.connect().want("reset max_staleness; table shop.n", "2")
+
+	s.repair(request.Request{Existing: "replace"}, "pending")
+	declined := errors.New("declined")
+	err := s.runOnce(func(o *run.Options) {
+		o.Fresh = true
+		o.Confirm = func(context.Context, string) error { return declined }
+	})
+	if !errors.Is(err, declined) {
+		t.Errorf("got %v, want a question before the job starts over", err)
+	}
+}
+
+func TestConsentForARepairCoversNoScript(t *testing.T) {
+	tier.Integration(t)
+	s := newShopWithExpiredClick(t)
+	r := rebuild("total")
+	r.AllowStateLoss = true
+	s.repair(r, "pending")
+	s.script = ownView + "create materialized view n as select count(*) from clicks where page <> '';"
+	const advice = "A repair and a new script each need their own --allow-state-loss"
+	if err := s.runOnce(nil); !strings.Contains(fmt.Sprint(err), advice) {
+		t.Fatalf("got %v, want a refusal of the script", err)
+	}
+	s.repair(request.Request{AllowStateLoss: true}, "pending")
+	s.mustRunOnce()
+	s.repair(request.Request{}, "Carried out: --rebuild total")
+}
+
+func TestRepairWithALossFollowsANewScript(t *testing.T) {
+	tier.Integration(t)
+	s := newShopWithExpiredClick(t)
+	r := rebuild("n")
+	r.AllowStateLoss = true
+	s.repair(r, "pending")
+	s.script += "create materialized view m as select count(*) from orders;"
+	_, err := run.Invoke(t.Context(), s.job(), s.options(nil))
+	s.must(err)
+	s.connect().want("reset max_staleness; table shop.n; table shop.m", "1 3")
+}
+
 func TestRunningClusterSettlesRepairs(t *testing.T) {
 	tier.Integration(t)
 	s := newShop(t, ownView)
