@@ -3,6 +3,7 @@ package kafka
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"slices"
@@ -253,7 +254,8 @@ func checkCompacted(ctx context.Context, admin *kadm.Client, topic string) error
 
 // checkTransactions tests the permissions for publishing by aborting an empty transaction.
 func (s *Sink) checkTransactions(ctx context.Context, env connectors.Env) error {
-	name := transactionalPrefix(env.Job, env.Instance) + "check"
+	group := transactionalPrefix(env.Job, env.Instance) + "check"
+	name := group + "/" + rand.Text() // Concurrent checks with one id would fence each other.
 	client, err := s.connection().dial(ctx, nil, kgo.TransactionalID(name),
 		kgo.TransactionTimeout(transactionTimeout))
 	if err != nil {
@@ -264,7 +266,7 @@ func (s *Sink) checkTransactions(ctx context.Context, env connectors.Env) error 
 	if err != nil {
 		return fmt.Errorf("begin a transaction: %w", explain(err, permTransaction, name))
 	}
-	p := &publisher{client: client, txn: name, group: name}
+	p := &publisher{client: client, txn: name, group: group}
 	if err := p.end(ctx, producer, epoch, nil, aborted); err != nil {
 		return fmt.Errorf("abort a transaction with a group: %w", err)
 	}
