@@ -65,7 +65,7 @@ OVERLAP = -p $(JOBS) -parallel $(JOBS)
 CORES = $(shell getconf _NPROCESSORS_ONLN)
 JOBS = $(shell expr $(CORES) + 2)
 SLOWEST = ./test/sql/jobs ./test/engine/clusters
-SLOWEST_INTEGRATION = ./test/systems ./connectors/postgres ./test/programs ./test/engine/clusters ./connectors/mysql
+SLOWEST_INTEGRATION = ./test/sql/jobs ./test/systems ./cmd/sabot ./connectors/mysql ./connectors/postgres
 SLOWEST_RACE = ./objstate ./objstate/segment
 SELECT = $(GO) run ./internal/testutil/selecttests
 
