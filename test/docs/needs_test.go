@@ -29,6 +29,8 @@ import (
 // needs has an entry for each word that may follow "test" in a marker. The servers put the example
 // into their tier.
 var needs = map[string]func(*example){
+	"warnings": func(*example) {}, // The section provokes warnings on purpose.
+
 	"full":          func(e *example) { tier.Full(e.t) },
 	"postgres":      (*example).postgres,
 	"mysql":         func(e *example) { e.mysql(e.shared.mysql.Get(e.t)) },

@@ -11,6 +11,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -41,7 +42,8 @@ type Setup struct {
 // An indented line is a command. A fenced block with a name after its language is a file to save. A
 // text block without a name is the output of the last command. The section's script must take any
 // other block. The test fails unless every step has been used, and some output has been compared.
-// It also fails if a command prints a warning that the section does not show.
+// It also fails if a command prints a warning that the section does not show, unless its marker has
+// the word "warnings".
 func (s Section) Run(t *testing.T, setup Setup) (dir string) {
 	t.Helper()
 	top, steps := t.TempDir(), t.TempDir()
@@ -81,7 +83,7 @@ func (s Section) Run(t *testing.T, setup Setup) (dir string) {
 		diff, _ := os.ReadFile(filepath.Join(steps, "diff")) // missing if nothing was compared
 		t.Fatalf("%s:%d: %v\n%s\n%s", s.Page, s.Line, err, out, diff)
 	}
-	outputs, err := filepath.Glob(filepath.Join(steps, "*.out"))
+	outputs, err := filepath.Glob(filepath.Join(steps, "last*"))
 	must(t, err)
 	for _, name := range outputs {
 		out = append(out, readFile(t, name)...)
@@ -106,6 +108,9 @@ var warningLine = regexp.MustCompile(`(?m)^(?:(?i:warning):|.*\bWARN\b).*`)
 
 // hiddenWarnings returns the warnings in the output of a section that none of its steps shows.
 func (s Section) hiddenWarnings(output string) (hidden []string) {
+	if slices.Contains(s.Needs, "warnings") {
+		return nil
+	}
 	var shown strings.Builder
 	for _, step := range s.Steps {
 		shown.WriteString(step.Text)
@@ -123,7 +128,8 @@ func (s Step) shell() string {
 	const text = `"$STEPS/$step.txt"`
 	switch {
 	case s.Language == "":
-		return fmt.Sprintf("ln -sf $step.out \"$STEPS/last\"\n{ %s} >\"$STEPS/last\"\n", s.Text)
+		const keepOutput = `[ ! -e "$STEPS/last" ] || cat "$STEPS/last" >>"$STEPS/last.earlier"` + "\n"
+		return keepOutput + fmt.Sprintf("{ %s} >\"$STEPS/last\"\n", s.Text)
 	case s.Name != "":
 		return fmt.Sprintf("mkdir -p %s\ncp %s %s\n", filepath.Dir(s.Name), text, s.Name)
 	case s.Language == "text":
