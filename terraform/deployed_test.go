@@ -14,6 +14,7 @@ import (
 
 	"github.com/sabot-stream/sabot/internal/testutil/freeport"
 	"github.com/sabot-stream/sabot/internal/testutil/oracle"
+	"github.com/sabot-stream/sabot/internal/testutil/programtest"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
@@ -25,7 +26,7 @@ func TestLambdaExample(t *testing.T) {
 	w := newWorkspace(t)
 	all := w.deploy("examples/lambda", w.settings("lambda")...)
 	bucket := bucketOf(t, all)
-	f := w.aws.startFunction("sabot-flights", build(t, "../examples/flights"))
+	f := w.aws.startFunction("sabot-flights", programtest.Path(t, "examples/flights"))
 	f.invoke("{}", 0)
 	want := w.aws.putFlights(bucket)
 	f.deliver(w.aws, 1, 150_000)
@@ -39,7 +40,7 @@ func TestECSExample(t *testing.T) {
 	t.Parallel()
 	w := newWorkspace(t)
 	all := w.deploy("examples/ecs", w.settings("ecs")...)
-	bucket, program := bucketOf(t, all), build(t, "../examples/flights")
+	bucket, program := bucketOf(t, all), programtest.Path(t, "examples/flights")
 	first, second := freeport.Must(t), freeport.Must(t)
 	leader := w.aws.startTask("sabot-flights", "coordinator", program, first)
 	leader.wait("metrics on an empty bucket", func() bool {
@@ -85,7 +86,7 @@ func TestJobFiles(t *testing.T) {
 		}
 	}
 	all := w.deploy(folder)
-	bucket, program, addr := bucketOf(t, all), build(t, "../cmd/sabot"), freeport.Must(t)
+	bucket, program, addr := bucketOf(t, all), programtest.Path(t, "cmd/sabot"), freeport.Must(t)
 	checkOptions(t, all)
 
 	coordinator := w.aws.startTask("sabot-copy-eu", "coordinator", program, addr)

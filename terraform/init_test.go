@@ -6,6 +6,7 @@ import (
 
 	"github.com/sabot-stream/sabot/internal/cli/scaffold"
 	"github.com/sabot-stream/sabot/internal/cli/survey"
+	"github.com/sabot-stream/sabot/internal/testutil/programtest"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
@@ -34,7 +35,7 @@ func TestNewProjects(t *testing.T) {
 	}
 
 	bucket := bucketOf(t, w.deploy("sql/terraform"))
-	f := w.aws.startFunction("sabot-sql", build(t, "../cmd/sabot"))
+	f := w.aws.startFunction("sabot-sql", programtest.Path(t, "cmd/sabot"))
 	f.invoke("{}", 0)
 	w.aws.s3("PUT", bucket+"/input/orders.jsonl", read(t, filepath.Join(w.dir, "sql/input/orders.jsonl")))
 	f.invoke("{}", 6)

@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/sabot-stream/sabot/internal/testutil/programtest"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
@@ -54,7 +55,8 @@ func TestKubernetes(t *testing.T) {
 		t.Errorf("a job can delete another job's state: %s", body)
 	}
 
-	flights := &kubelet{apiServer: api, release: "flights", program: build(t, "../examples/flights"), identity: eks.env}
+	flights := &kubelet{apiServer: api, release: "flights", identity: eks.env,
+		program: programtest.Path(t, "examples/flights")}
 	leader, worker := flights.runJob()
 	standby := flights.run("coordinator")
 	w.aws.checkFlights(worker.process, bucket, w.aws.putFlights(bucket))
@@ -68,7 +70,8 @@ func TestKubernetes(t *testing.T) {
 	w.aws.s3("PUT", bucket+"/orders/1.jsonl", misspelledOrder)
 	w.aws.checkRows(worker.process, bucket, "corrected/", correctedOrder)
 
-	jobFile := &kubelet{apiServer: api, release: "copy", program: build(t, "../cmd/sabot"), identity: eks.env}
+	jobFile := &kubelet{apiServer: api, release: "copy", identity: eks.env,
+		program: programtest.Path(t, "cmd/sabot")}
 	leader, worker = jobFile.runJob()
 	w.aws.s3("PUT", bucket+"/events/1.jsonl", `{"n":1}`)
 	w.aws.checkRows(worker.process, bucket, "copies/", `{"n":1,"label":"a;b"}`)

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/sabot-stream/sabot/internal/testutil/programtest"
 	"github.com/sabot-stream/sabot/internal/testutil/servertest"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
@@ -30,7 +31,7 @@ func TestLakehouseExample(t *testing.T) {
 		fields{"Name": "shop", "SecretString": db.URL}, &secret)
 	all := w.deploy(folder, w.settings("lambda", "postgres_secret="+secret.ARN)...)
 
-	program := build(t, "../cmd/sabot")
+	program := programtest.Path(t, "cmd/sabot")
 	f := w.aws.startFunction("sabot-revenue", program)
 	for range 3 {
 		db.Exec("select trade()")

@@ -16,7 +16,7 @@ import (
 func TestPolicies(t *testing.T) {
 	tier.Full(t)
 	w := newWorkspace(t)
-	trial := newTrial(w, "../examples/flights", "--until-idle")
+	trial := newTrial(w, "examples/flights", "--until-idle")
 	variables := map[string]string{
 		"SABOT_AS":     "flights",
 		"SABOT_BUCKET": "s3://state/jobs",
@@ -41,7 +41,7 @@ func TestStreamPolicies(t *testing.T) {
 	tier.Full(t)
 	w := newWorkspace(t)
 	file := filepath.Join(t.TempDir(), "clicks.sql")
-	trial := newTrial(w, "../cmd/sabot", "run", "--until-idle", "--job-file", file)
+	trial := newTrial(w, "cmd/sabot", "run", "--until-idle", "--job-file", file)
 	text := fmt.Sprintf(`
 		create table clicks (page text) with (connector = 'kinesis', stream = 'clicks', endpoint = '%s');
 		create table copies with (connector = 'kinesis', stream = 'copies', endpoint = '%[1]s');
@@ -86,7 +86,7 @@ func TestIcebergPolicies(t *testing.T) {
 		create table copies with (connector = 'iceberg', url = '${SABOT_OUTPUT}', catalog = '${CATALOG}',
 			table = '${TABLE}', create = true, keep_snapshots = '1ms');
 		insert into copies select * from clicks;`)
-	trial := newTrial(w, "../cmd/sabot", "run", "--job-file", file)
+	trial := newTrial(w, "cmd/sabot", "run", "--job-file", file)
 	variables := map[string]string{
 		"SABOT_AS":         "copy",
 		"SABOT_BUCKET":     "s3://state/jobs",

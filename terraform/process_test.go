@@ -16,16 +16,6 @@ import (
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
-// build compiles a program and returns its path.
-func build(t *testing.T, folder string) string {
-	t.Helper()
-	program := filepath.Join(t.TempDir(), "program")
-	if out, err := exec.Command("go", "build", "-o", program, folder).CombinedOutput(); err != nil {
-		t.Fatalf("build %s: %v\n%s", folder, err, out)
-	}
-	return program
-}
-
 // process is a running program. The test fails if it logs a denied request.
 type process struct {
 	t       *testing.T

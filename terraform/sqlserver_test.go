@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/sabot-stream/sabot/internal/testutil/freeport"
+	"github.com/sabot-stream/sabot/internal/testutil/programtest"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
@@ -20,7 +21,7 @@ func TestSQLServerOnECS(t *testing.T) {
 	w, secrets := newWorkspace(t), serverSecrets(t)
 	w.write(folder+"/secrets.json", w.aws.encode(secrets))
 	w.deploy(folder)
-	program, addr := build(t, "../cmd/sabot"), freeport.Must(t)
+	program, addr := programtest.Path(t, "cmd/sabot"), freeport.Must(t)
 	server := w.aws.startTask("sabot-sql", "server", program, addr)
 	server.wait("a healthy server on an empty bucket", server.healthy)
 	w.checkServer(sqlServer{server.process, addr, server.page}, "state", secrets)

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/sabot-stream/sabot/internal/testutil/programtest"
 )
 
 // optional lists the permissions that a job can run without. It then cannot warn about dangerous
@@ -36,7 +38,7 @@ type attempt struct {
 // newTrial builds the program to run.
 func newTrial(w workspace, folder string, args ...string) *trial {
 	w.t.Helper()
-	return &trial{w.t, w.aws, append([]string{build(w.t, folder)}, args...), map[string]attempt{}}
+	return &trial{w.t, w.aws, append([]string{programtest.Path(w.t, folder)}, args...), map[string]attempt{}}
 }
 
 // add adds a run with its own role, state and output.

@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/sabot-stream/sabot/internal/testutil/programtest"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
@@ -135,7 +136,7 @@ func (r scriptRun) interrupt() {
 func TestTryAWS(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
-	sabot, flights := build(t, "../cmd/sabot"), build(t, "../examples/flights")
+	sabot, flights := programtest.Path(t, "cmd/sabot"), programtest.Path(t, "examples/flights")
 
 	t.Run("success", func(t *testing.T) {
 		r := startScript(t, sabot)

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/sabot-stream/sabot/internal/testutil/programtest"
 	"github.com/sabot-stream/sabot/internal/testutil/servertest"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
@@ -29,10 +30,7 @@ func TestRandomHistories(t *testing.T) {
 	if len(jars) != 1 {
 		t.Fatal("run make iceberg-writers, or set SABOT_ICEBERG_WRITERS to a folder like the one that it makes")
 	}
-	program := filepath.Join(t.TempDir(), "sabot")
-	if out, err := exec.CommandContext(t.Context(), "go", "build", "-o", program, "../../cmd/sabot").CombinedOutput(); err != nil {
-		t.Fatalf("build sabot: %v\n%s", err, out)
-	}
+	program := programtest.Path(t, "cmd/sabot")
 	cmd := exec.CommandContext(t.Context(), tools+"/bin/python", "-B", "testdata/histories", program, catalog, jars[0],
 		t.TempDir(), fmt.Sprint(*firstHistory), fmt.Sprint(*histories))
 	var stderr bytes.Buffer

@@ -4,12 +4,12 @@ package lakehouse
 import (
 	"os"
 	"os/exec"
-	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
 
 	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
+	"github.com/sabot-stream/sabot/internal/testutil/programtest"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
@@ -19,10 +19,7 @@ var shownTable = regexp.MustCompile(
 // The script shows a table only once it equals the result of the same query in Postgres.
 func TestDemo(t *testing.T) {
 	tier.Integration(t)
-	program := filepath.Join(t.TempDir(), "sabot")
-	if out, err := exec.Command("go", "build", "-o", program, "../../cmd/sabot").CombinedOutput(); err != nil {
-		t.Fatalf("build sabot: %v\n%s", err, out)
-	}
+	program := programtest.Path(t, "cmd/sabot")
 	demo := exec.Command("./demo")
 	demo.Env = append(os.Environ(), "SABOT="+program, "OUT="+t.TempDir(), "ROUNDS=3")
 	if out, err := demo.CombinedOutput(); err != nil || len(shownTable.FindAll(out, -1)) != 3 {

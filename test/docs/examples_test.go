@@ -12,28 +12,13 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 
 	"github.com/sabot-stream/sabot/internal/testutil/doctest"
 	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
+	"github.com/sabot-stream/sabot/internal/testutil/programtest"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
-
-// buildSabot returns the folder of the program. It is next to the test binary, so the go command
-// removes it.
-var buildSabot = sync.OnceValues(func() (string, error) {
-	self, err := os.Executable()
-	if err != nil {
-		return "", err
-	}
-	dir := filepath.Join(filepath.Dir(self), "programs")
-	build := exec.Command("go", "build", "-ldflags=-s", "-o", dir+"/", "../../cmd/sabot")
-	if out, err := build.CombinedOutput(); err != nil {
-		return "", fmt.Errorf("build sabot: %w\n%s", err, out)
-	}
-	return dir, nil
-})
 
 // TestDocExamples runs each section that begins with <!-- test -->. A subtest is named after the
 // page and the script, as in TestDocExamples/kafka/totals.
@@ -67,7 +52,7 @@ func runSection(t *testing.T, section doctest.Section, shared *servers) {
 		}
 		provide(e)
 	}
-	programs, err := buildSabot()
+	programs, err := programtest.Build("cmd/sabot")
 	must(t, err)
 	e.Path = append(e.Path, programs)
 	if section.Script != "" {

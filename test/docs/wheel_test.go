@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot/internal/testutil/doctest"
+	"github.com/sabot-stream/sabot/internal/testutil/programtest"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
@@ -29,7 +30,7 @@ type installation struct {
 // installWheel does what make wheel and a user do. The files are next to the test binary, so the go command
 // removes them.
 var installWheel = sync.OnceValues(func() (in installation, err error) {
-	programs, err := buildSabot()
+	programs, err := programtest.Build("cmd/sabot")
 	if err != nil {
 		return in, err
 	}

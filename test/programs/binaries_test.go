@@ -21,6 +21,7 @@ import (
 
 	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
 	"github.com/sabot-stream/sabot/internal/testutil/oracle"
+	"github.com/sabot-stream/sabot/internal/testutil/programtest"
 	"github.com/sabot-stream/sabot/run"
 )
 
@@ -34,26 +35,14 @@ func TestMain(m *testing.M) {
 		run.Main(countWindowsJob)
 		return
 	}
-	os.Exit(buildAndRun(m))
-}
-
-func buildAndRun(m *testing.M) int {
-	dir, err := os.MkdirTemp("", "sabot-test")
-	if err == nil {
-		defer os.RemoveAll(dir)
-		bin = dir
-		build := exec.Command("go", "build", "-ldflags=-s", "-o", dir+"/", "../../cmd/sabot", "../../cmd/worker",
-			"../../cmd/coordinator", "../../examples/flights", "../../examples/routes", "../../internal/testutil/clicks")
-		var out []byte
-		if out, err = build.CombinedOutput(); err != nil {
-			err = fmt.Errorf("%w\n%s", err, out)
-		}
-	}
+	var err error
+	bin, err = programtest.Build("cmd/sabot", "cmd/worker", "cmd/coordinator", "examples/flights", "examples/routes",
+		"internal/testutil/clicks")
 	if err != nil {
-		fmt.Fprintln(os.Stderr, "build the binaries:", err)
-		return 1
+		fmt.Fprintln(os.Stderr, err)
+		os.Exit(1)
 	}
-	return m.Run()
+	os.Exit(m.Run())
 }
 
 // job is an example with its own bucket and output folder.

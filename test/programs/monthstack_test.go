@@ -24,6 +24,7 @@ import (
 
 	"github.com/sabot-stream/sabot/internal/control/health"
 	"github.com/sabot-stream/sabot/internal/testutil/miniotest"
+	"github.com/sabot-stream/sabot/internal/testutil/programtest"
 	"github.com/sabot-stream/sabot/internal/web"
 	"github.com/sabot-stream/sabot/lambda"
 	"github.com/sabot-stream/sabot/objstore/s3"
@@ -61,18 +62,14 @@ func newStack(t *testing.T) *stack {
 	issuer, gateway := httptest.NewServer(http.HandlerFunc(s.issue)), httptest.NewServer(s.gateway())
 	t.Cleanup(issuer.Close)
 	t.Cleanup(gateway.Close)
-	dir := t.TempDir()
-	if out, err := exec.Command("go", "build", "-o", dir+"/", "../../lambda/bootstrap").CombinedOutput(); err != nil {
-		t.Fatalf("build the function: %v\n%s", err, out)
-	}
-	s.function = newSandbox(t, filepath.Join(dir, "bootstrap"), time.Minute, []string{
+	s.function = newSandbox(t, programtest.Path(t, "lambda/bootstrap"), time.Minute, []string{
 		"AWS_CONTAINER_CREDENTIALS_FULL_URI=" + issuer.URL,
 		"AWS_ENDPOINT_URL=" + gateway.URL,
 		"AWS_REGION=us-east-1",
 		"AWS_LAMBDA_FUNCTION_MEMORY_SIZE=1769",
 		"SABOT_BUCKET=s3://shop/jobs",
 		"SABOT_JOB_FILE=s3://shop/job.sql",
-		"TMPDIR=" + dir,
+		"TMPDIR=" + t.TempDir(),
 	})
 	s.function.start(t)
 

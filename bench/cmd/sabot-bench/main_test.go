@@ -15,6 +15,7 @@ import (
 
 	"github.com/sabot-stream/sabot/bench/harness/report"
 	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
+	"github.com/sabot-stream/sabot/internal/testutil/programtest"
 	"github.com/sabot-stream/sabot/internal/testutil/servertest"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
@@ -245,16 +246,6 @@ func TestBenchEdits(t *testing.T) {
 	}
 }
 
-// buildSabot returns the path of the sabot program.
-func buildSabot(t *testing.T) string {
-	t.Helper()
-	sabot := filepath.Join(t.TempDir(), "sabot")
-	if out, err := exec.Command("go", "build", "-o", sabot, "../../../cmd/sabot").CombinedOutput(); err != nil {
-		t.Fatalf("build sabot: %v\n%s", err, out)
-	}
-	return sabot
-}
-
 func TestBenchInvoke(t *testing.T) {
 	tier.Integration(t)
 	got := bench(t, "invoke", "--orders=2000", "--rows=10", "--json")
@@ -281,7 +272,8 @@ func TestBenchFresh(t *testing.T) {
 func TestBenchTPCC(t *testing.T) {
 	tier.Full(t)
 	url := servertest.StartPostgres(t).URL("postgres")
-	got := bench(t, "tpcc", "--postgres", url, "--sabot", buildSabot(t), "--customers=20", "--rate=200", "--json")
+	sabot := programtest.Path(t, "cmd/sabot")
+	got := bench(t, "tpcc", "--postgres", url, "--sabot", sabot, "--customers=20", "--rate=200", "--json")
 	for _, name := range []string{
 		"build: stored rows over the tables' rows", "transactions: CPU time over PostgreSQL's", "peak RSS",
 	} {
@@ -294,7 +286,7 @@ func TestBenchTPCC(t *testing.T) {
 // The benchmark fails unless each view matches DuckDB's.
 func TestBenchCliffs(t *testing.T) {
 	tier.Full(t)
-	duckdb, sabot := servertest.DuckDB(t), buildSabot(t)
+	duckdb, sabot := servertest.DuckDB(t), programtest.Path(t, "cmd/sabot")
 	got := bench(t, "cliffs", "--sabot", sabot, "--duckdb", duckdb, "--rows=10k", "--json",
 		"--only=leaderboard,join_order,keys")
 	for _, name := range []string{"leaderboard, deletes", "leaderboard, restart", "join_order, state", "keys, CPU time"} {

@@ -15,6 +15,8 @@ import (
 
 	"github.com/chromedp/chromedp"
 	"github.com/chromedp/chromedp/kb"
+
+	"github.com/sabot-stream/sabot/internal/testutil/programtest"
 )
 
 // Real processes serve the page of a job while it runs and, from the bucket alone, after it has stopped.
@@ -22,12 +24,13 @@ func TestProcesses(t *testing.T) {
 	if browser == nil {
 		t.Fatal("there is no Chromium in PATH: install the package chromium")
 	}
-	bin, dir := build(t, "./cmd/sabot", "./examples/flights"), t.TempDir()
+	sabot, flights := programtest.Path(t, "cmd/sabot"), programtest.Path(t, "examples/flights")
+	dir := t.TempDir()
 	input, err := filepath.Abs("../../../testdata/flights.parquet")
 	if err != nil {
 		t.Fatal(err)
 	}
-	job := start(t, dir, filepath.Join(bin, "flights"), "--input", input, "--output", "out", "--bucket", "bucket", "--rate", "3000",
+	job := start(t, dir, flights, "--input", input, "--output", "out", "--bucket", "bucket", "--rate", "3000",
 		"--http", "127.0.0.1:0")
 	b := open(t, job.page, 1400, 900, false)
 	b.wait("Slow", "held to --rate", "catch up", "hourly", "1 worker")
@@ -44,7 +47,7 @@ func TestProcesses(t *testing.T) {
 	job.stop()
 	b.wait("No answer")
 
-	all := start(t, dir, filepath.Join(bin, "sabot"), "ui", "--bucket", "bucket", "--listen", "127.0.0.1:0", "--no-open")
+	all := start(t, dir, sabot, "ui", "--bucket", "bucket", "--listen", "127.0.0.1:0", "--no-open")
 	b = open(t, all.page, 1400, 900, false)
 	b.wait("Stopped", "it resumes from checkpoint", "hourly")
 	b.do(chromedp.Navigate(all.page + "#/flights/state?table=hourly"))
@@ -67,10 +70,10 @@ insert into priced select *, cents / 100 as euros from orders where cents > 0;
 
 // The page shows a job's output, its dead letters, and the failure that they lead to.
 func TestFailures(t *testing.T) {
-	bin, dir := build(t, "./cmd/sabot"), t.TempDir()
+	sabot, dir := programtest.Path(t, "cmd/sabot"), t.TempDir()
 	put(t, dir, "shop.sql", shopJob)
 	put(t, dir, "in/a.csv", "item,cents\n<b>tea</b>,300\ncake,free\n")
-	job := start(t, dir, filepath.Join(bin, "sabot"), "run", "shop.sql", "--http", "127.0.0.1:0")
+	job := start(t, dir, sabot, "run", "shop.sql", "--http", "127.0.0.1:0")
 	b := open(t, job.page+"#/shop?show=operators", 1400, 900, false)
 	b.wait("Degraded", `"orders" rejected 1 record`, "priced")
 	if boxes := eval[int](b, `document.querySelectorAll("button.operator").length`); boxes != 2 {
@@ -82,7 +85,7 @@ func TestFailures(t *testing.T) {
 	put(t, dir, "in/b.csv", "item,cents\n"+strings.Repeat("cake,free\n", 1000))
 	b.wait("No answer")
 
-	all := start(t, dir, filepath.Join(bin, "sabot"), "ui", "--listen", "127.0.0.1:0", "--no-open")
+	all := start(t, dir, sabot, "ui", "--listen", "127.0.0.1:0", "--no-open")
 	b = open(t, all.page, 1400, 900, false)
 	b.wait("Failed", `"free" is not a valid bigint`, "What to do")
 	b.picture("real-failed")
@@ -99,18 +102,6 @@ func put(t *testing.T, dir, name, text string) {
 	if err = errors.Join(err, os.Rename(tmp, path)); err != nil {
 		t.Fatal(err)
 	}
-}
-
-// build compiles programs, and returns their folder.
-func build(t *testing.T, programs ...string) string {
-	t.Helper()
-	bin := t.TempDir()
-	cmd := exec.Command("go", append([]string{"build", "-o", bin}, programs...)...)
-	cmd.Dir = "../../.."
-	if out, err := cmd.CombinedOutput(); err != nil {
-		t.Fatalf("build the programs: %v\n%s", err, out)
-	}
-	return bin
 }
 
 // process is a program that serves a page.

@@ -4,7 +4,6 @@ import (
 	_ "embed"
 	"fmt"
 	"os/exec"
-	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -12,6 +11,7 @@ import (
 	"github.com/chromedp/chromedp"
 	"github.com/chromedp/chromedp/kb"
 
+	"github.com/sabot-stream/sabot/internal/testutil/programtest"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
@@ -35,7 +35,7 @@ CREATE MATERIALIZED VIEW count_%[1]d AS SELECT city, count(*) FROM names_%[1]d G
 
 // Real jobs in SQL: the shop is running, and the report that follows it has stopped.
 func TestSQL(t *testing.T) {
-	sabot, dir := filepath.Join(build(t, "./cmd/sabot"), "sabot"), t.TempDir()
+	sabot, dir := programtest.Path(t, "cmd/sabot"), t.TempDir()
 	put(t, dir, "shop.sql", shopScript)
 	put(t, dir, "report.sql", reportScript())
 	put(t, dir, "customers.csv", "id,city\n1,Oslo\n2,Rome\n3,Bern\n")
