@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
 	"reflect"
 	"regexp"
@@ -16,17 +15,15 @@ import (
 	"testing"
 	"time"
 
-	"github.com/apache/arrow-go/v18/arrow"
-	"github.com/apache/arrow-go/v18/arrow/array"
 	gocmp "github.com/google/go-cmp/cmp"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/arrow/structs"
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base/clock"
 	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
+	"github.com/sabot-stream/sabot/internal/testutil/tap"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/mem"
@@ -54,79 +51,6 @@ func readings(n int) []reading {
 	return out
 }
 
-// tap is a source of one split that returns rows up to a limit and then waits. It ends after its
-// last row.
-type tap struct {
-	place string
-	rows  []reading
-	limit *atomic.Int64
-}
-
-func (s *tap) Capabilities() connectors.SourceCapabilities {
-	return connectors.SourceCapabilities{Location: s.place}
-}
-
-func (s *tap) Describe(context.Context, connectors.DescribeRequest) (*arrow.Schema, []connectors.Split, error) {
-	schema, err := structs.Schema(reflect.TypeFor[reading]())
-	return schema, []connectors.Split{{ID: connectors.SplitID(s.place), Bounded: true}}, err
-}
-
-func (s *tap) Open(_ context.Context, req connectors.OpenRequest) (connectors.Reader, error) {
-	e, err := structs.NewEncoder[reading]()
-	if err != nil {
-		return nil, err
-	}
-	r := &tapReader{tap: s, schema: req.Schema, encoder: e}
-	if req.Position != "" {
-		if _, err := fmt.Sscan(string(req.Position), &r.next); err != nil {
-			return nil, err
-		}
-	}
-	return r, nil
-}
-
-type tapReader struct {
-	*tap
-	schema  *arrow.Schema
-	encoder *structs.Encoder[reading]
-	next    int
-}
-
-func (r *tapReader) Read(context.Context) (connectors.Chunk, error) {
-	if r.next == len(r.rows) {
-		return connectors.Chunk{}, io.EOF
-	}
-	n := min(r.next+3, len(r.rows), int(r.limit.Load())) - r.next
-	if n <= 0 {
-		return connectors.Chunk{After: position(r.next)}, nil
-	}
-	for i := range n {
-		r.encoder.Append(&r.rows[r.next+i])
-	}
-	r.next += n
-	all := r.encoder.Flush()
-	defer func() {
-		for _, c := range all {
-			c.Release()
-		}
-	}()
-	cols := make([]arrow.Array, r.schema.NumFields())
-	for i, f := range r.schema.Fields() {
-		cols[i] = all[r.encoder.Schema().FieldIndices(f.Name)[0]]
-	}
-	return connectors.Chunk{Rows: array.NewRecordBatch(r.schema, cols, int64(n)), After: position(r.next),
-		Done: float64(r.next) / float64(len(r.rows))}, nil
-}
-
-func position(n int) connectors.Position {
-	if n == 0 {
-		return ""
-	}
-	return connectors.Position(fmt.Sprint(n))
-}
-
-func (r *tapReader) Close() error { return nil }
-
 // changeRig runs a job several times on one bucket, each time with another graph.
 type changeRig struct {
 	t       *testing.T
@@ -148,7 +72,7 @@ func newChangeRig(t *testing.T, rows int) *changeRig {
 }
 
 // source returns the input of the job.
-func (r *changeRig) source() connectors.Source { return &tap{"tap", r.rows, &r.limit} }
+func (r *changeRig) source() connectors.Source { return tap.New("tap", r.rows, &r.limit, 3) }
 
 // keeper is a committed sink that stores its outputs in the rig.
 type keeper[T any] struct {

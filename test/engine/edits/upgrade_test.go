@@ -11,6 +11,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/base/clock"
 	"github.com/sabot-stream/sabot/internal/control/savepoint"
 	"github.com/sabot-stream/sabot/internal/startup"
+	"github.com/sabot-stream/sabot/internal/testutil/tap"
 	"github.com/sabot-stream/sabot/run"
 )
 
@@ -202,10 +203,10 @@ func TestChangedAggregates(t *testing.T) {
 // A new source is read from its beginning. A source that reads another input loses its positions.
 func TestChangedSources(t *testing.T) {
 	r := newChangeRig(t, all)
-	other := &tap{"other", readings(all)[half:], &r.limit}
+	other := tap.New("other", readings(all)[half:], &r.limit, 3)
 	build := func(with bool, place string) *sabot.Job {
 		job := sabot.NewJob("change")
-		rows := job.Source("in", &tap{place, r.rows, &r.limit}, sabot.EventTime("at"))
+		rows := job.Source("in", tap.New(place, r.rows, &r.limit, 3), sabot.EventTime("at"))
 		if with {
 			rows = rows.Union(job.Source("more", other, sabot.EventTime("at")))
 		}

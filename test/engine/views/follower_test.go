@@ -18,6 +18,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/base/clock"
 	"github.com/sabot-stream/sabot/internal/control/savepoint"
+	"github.com/sabot-stream/sabot/internal/testutil/tap"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/run"
@@ -44,7 +45,7 @@ func (p *producer) read(rows int64) {
 	p.t.Helper()
 	p.limit.Add(rows)
 	job := sabot.NewJob("seen")
-	in := job.Source("in", &tap{p.rows, &p.limit})
+	in := job.Source("in", tap.New("tap", p.rows, &p.limit, 20))
 	counts := in.KeyBy("user").Aggregate("counts", sabot.Count().As("n"))
 	counts.View("counts").History(p.history)
 	counts.Select(sabot.Col("n")).View("sizes").History(p.history)

@@ -4,24 +4,21 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
-	"reflect"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
-	"github.com/apache/arrow-go/v18/arrow/array"
 
 	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/arrow/structs"
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/callback"
 	"github.com/sabot-stream/sabot/internal/base/clock"
 	"github.com/sabot-stream/sabot/internal/control/savepoint"
+	"github.com/sabot-stream/sabot/internal/testutil/tap"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/mem"
 	"github.com/sabot-stream/sabot/run"
@@ -68,66 +65,6 @@ func readings(n int) []reading {
 	}
 	return out
 }
-
-// tap is a source with one split. It returns rows up to a limit and then waits. It ends when the
-// limit is the number of all rows.
-type tap struct {
-	rows  []reading
-	limit *atomic.Int64
-}
-
-func (s *tap) Capabilities() connectors.SourceCapabilities {
-	return connectors.SourceCapabilities{Location: "tap"}
-}
-
-func (s *tap) Describe(context.Context, connectors.DescribeRequest) (*arrow.Schema, []connectors.Split, error) {
-	schema, err := structs.Schema(reflect.TypeFor[reading]())
-	return schema, []connectors.Split{{ID: "tap", Bounded: true}}, err
-}
-
-func (s *tap) Open(_ context.Context, req connectors.OpenRequest) (connectors.Reader, error) {
-	r := &tapReader{tap: s, schema: req.Schema}
-	var err error
-	if r.encoder, err = structs.NewEncoder[reading](); err == nil && req.Position != "" {
-		_, err = fmt.Sscan(string(req.Position), &r.next)
-	}
-	return r, err
-}
-
-type tapReader struct {
-	*tap
-	schema  *arrow.Schema
-	encoder *structs.Encoder[reading]
-	next    int
-}
-
-func (r *tapReader) Read(context.Context) (connectors.Chunk, error) {
-	if r.next == len(r.rows) {
-		return connectors.Chunk{}, io.EOF
-	}
-	n := min(r.next+20, len(r.rows), int(r.limit.Load())) - r.next
-	if n > 0 {
-		for i := range n {
-			r.encoder.Append(&r.rows[r.next+i])
-		}
-		r.next += n
-	}
-	c := connectors.Chunk{Done: float64(r.next) / float64(len(r.rows))}
-	if r.next > 0 {
-		c.After = connectors.Position(fmt.Sprint(r.next))
-	}
-	if n > 0 {
-		all := r.encoder.Flush()
-		cols := make([]arrow.Array, r.schema.NumFields())
-		for i, f := range r.schema.Fields() {
-			cols[i] = all[r.encoder.Schema().FieldIndices(f.Name)[0]]
-		}
-		c.Rows = array.NewRecordBatch(r.schema, cols, int64(n))
-	}
-	return c, nil
-}
-
-func (r *tapReader) Close() error { return nil }
 
 type nothing struct{ User string }
 
@@ -194,7 +131,7 @@ func newRig(t testing.TB, rows int) *rig {
 
 func (r *rig) job() *sabot.Job {
 	job := sabot.NewJob("seen")
-	in := job.Source("in", &tap{r.rows, &r.limit}, sabot.EventTime("at", sabot.MaxDelay(maxDelay)))
+	in := job.Source("in", tap.New("tap", r.rows, &r.limit, 20), sabot.EventTime("at", sabot.MaxDelay(maxDelay)))
 	sabot.Process(in.KeyBy("user", "region"), "all", function).Sink("none",
 		callback.Committed(func(context.Context, connectors.OutputID, []nothing) error { return nil }))
 	col := sabot.Col
