@@ -63,15 +63,13 @@ func newCascadeTrial(t *testing.T, server string, seed uint64, mode string) *cas
 		t.Fatal(err)
 	}
 	t.Cleanup(kafka.Close)
-	r := newVerifyRig(t, server)
-	c := &cascadeTrial{deployment: newDeployment(r.mirrorRig, seed, mode), lake: t.TempDir()}
+	r := newRigOn(t, server)
+	c := &cascadeTrial{deployment: newDeployment(r, seed, mode), lake: t.TempDir()}
 	c.source, c.broker = sharedServers[server].Get(t).Session(t, r.schema), kafka.ListenAddrs()[0]
-	r.more = func() string {
-		return r.mirror("lake", fmt.Sprintf("connector = 'iceberg', url = '%s/{table}', roll_age = '200ms'", c.lake)) +
-			r.mirror("events", fmt.Sprintf("connector = 'kafka', brokers = '%s', topic = '{table}'", c.broker)) +
-			fmt.Sprintf(`create table pairs (primary key (a)) with (connector = 'postgres', url = '%s', table = 'pairs',
-				create = true); insert into pairs `, r.to.URL) + fmt.Sprintf(pairsQuery, "shop.")
-	}
+	r.more = r.mirror("lake", fmt.Sprintf("connector = 'iceberg', url = '%s/{table}', roll_age = '200ms'", c.lake)) +
+		r.mirror("events", fmt.Sprintf("connector = 'kafka', brokers = '%s', topic = '{table}'", c.broker)) +
+		fmt.Sprintf(`create table pairs (primary key (a)) with (connector = 'postgres', url = '%s', table = 'pairs',
+			create = true); insert into pairs `, r.to.URL) + fmt.Sprintf(pairsQuery, "shop.")
 	r.Opt.Checkpoint, r.Opt.Lanes = 200*time.Millisecond, 1+c.r.IntN(2)
 	return c
 }

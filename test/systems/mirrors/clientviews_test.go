@@ -13,7 +13,7 @@ import (
 )
 
 // send runs statements as a client, and waits until the job has built their views.
-func (r *onDemandRig) send(script string) {
+func (r *mirrorRig) send(script string) {
 	r.T.Helper()
 	db := session.Open(session.Options{Bucket: r.Bucket})
 	defer db.Close()
@@ -24,12 +24,12 @@ func (r *onDemandRig) send(script string) {
 
 // migrateUnderClientViews changes tables in ways that would stop a job if its script read them.
 // retype widens the column b of a table.
-func migrateUnderClientViews(r *onDemandRig, exec func(...string), retype, newKey string) {
+func migrateUnderClientViews(r *mirrorRig, exec func(...string), retype, newKey string) {
 	for _, table := range []string{"shared", "own"} {
 		exec("create table "+table+" (id int primary key, a int not null, b int, z int)",
 			"insert into "+table+" values (1, 1, 10, 5), (2, 2, 20, 6)")
 	}
-	r.views = "set client_views = true; create materialized view script as select sum(z) from shared;"
+	r.more = "set client_views = true; create materialized view script as select sum(z) from shared;"
 	r.run()
 	job := r.background(run.Run)
 	r.await(func() string { return strings.TrimPrefix(r.ask("set max_staleness = 0; table meters.script"), "11") }, job)
@@ -64,7 +64,7 @@ func migrateUnderClientViews(r *onDemandRig, exec func(...string), retype, newKe
 
 	// An edit is the first to see this migration.
 	exec("alter table shared rename column c to d", "alter table own rename column b to e")
-	r.views += "create materialized view added as select min(z) from shared;"
+	r.more += "create materialized view added as select min(z) from shared;"
 	job = r.background(run.Run)
 	r.await(func() string { return strings.TrimPrefix(r.ask("set max_staleness = 0; table meters.added"), "6") }, job)
 	r.expectError("refresh materialized view meters.a_shared", "view meters.a_shared has failed")

@@ -21,7 +21,7 @@ func BenchmarkIdleTables(b *testing.B) {
 
 func benchmarkIdleTables(b *testing.B, server string, idle int) {
 	const transactions = 3000
-	r := newVerifyRig(b, server)
+	r := newRigOn(b, server)
 	r.Ctx, r.Opt.Checkpoint = b.Context(), time.Second
 	r.exec("create table busy (note varchar(40) primary key)", "insert into busy values ('')")
 	for i := range idle {

@@ -170,10 +170,10 @@ func testViewLosesColumn(t *testing.T, r *mirrorRig) {
 
 // The view fails while its table is gone, and the mirror continues.
 func TestViewLosesTable(t *testing.T) {
-	onEachServer(t, func(t *testing.T, r *verifyRig) {
+	onEachServer(t, func(t *testing.T, r *mirrorRig) {
 		r.fill("a", ", primary key (id)", 3)
 		r.fill("z", ", primary key (id)", 3)
-		r.more = func() string { return "create materialized view v as select count(*) from shop.a;" }
+		r.more = "create materialized view v as select count(*) from shop.a;"
 		p := r.start()
 		expect := func(n, failed int) {
 			r.exec(fmt.Sprint("update z set n = ", n))
@@ -202,9 +202,9 @@ func TestViewLosesTable(t *testing.T) {
 func TestLostSlotFailsNoView(t *testing.T) {
 	tier.Integration(t)
 	t.Parallel()
-	r := newVerifyRig(t, "postgres")
+	r := newRigOn(t, "postgres")
 	r.fill("a", ", primary key (id)", 3)
-	r.more = func() string { return "create materialized view v as select count(*) from shop.a;" }
+	r.more = "create materialized view v as select count(*) from shop.a;"
 	r.run()
 	r.from.DropSlots()
 	if err := r.tryRun(); err == nil || !strings.Contains(err.Error(), "--resnapshot") {

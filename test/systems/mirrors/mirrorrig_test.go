@@ -24,24 +24,39 @@ import (
 	"github.com/sabot-stream/sabot/sqljob"
 )
 
-// mirrorRig runs a job whose mirror shop copies the schema app of one database to another.
+// mirrorRig runs the job meters, which consists of a mirror and any further statements.
 type mirrorRig struct {
 	*runtest.Cluster
-	from, to *servertest.Database
-	options  string // of the mirror, after its tables
-	more     string // further statements
+	from, to *servertest.Database // from is nil for MySQL, and both are nil after newOnDemandRig
+	options  string               // of the mirror, after its tables
+	more     string               // further statements
+
+	// Only newRigOn sets these fields, which describe the source.
+	server  string // postgres, mysql or mariadb
+	url     string
+	schema  string
+	connect func() func(...string) // returns a function that executes statements in a new session
+	exec    func(...string)
 }
 
+// define sets up the job. Each start calls mirror for the job's first statement.
+func (r *mirrorRig) define(t testing.TB, mirror func() string) {
+	r.Cluster = runtest.NewCluster(t, func() *sabot.Job {
+		return sqljob.Parse("meters.sql", mirror()+r.more, nil, all.Connectors()...)
+	})
+	r.Opt.Rate = 0
+}
+
+// newMirrorRig returns a rig whose mirror shop copies the schema app of one database to another.
 func newMirrorRig(t *testing.T, server *servertest.Postgres) *mirrorRig {
 	r := &mirrorRig{from: server.Database(t), to: server.Database(t)}
 	r.from.Exec("create schema app")
 	t.Cleanup(r.from.DropSlots)
-	r.Cluster = runtest.NewCluster(t, func() *sabot.Job {
-		return sqljob.Parse("meters.sql", fmt.Sprintf(`create mirror shop from (%s)
+	r.define(t, func() string {
+		return fmt.Sprintf(`create mirror shop from (%s)
 			to (connector = 'postgres', url = '%s', table = '{schema}.{table}')
-			with (tables = array['app.*'], discover_every = '1s' %s); %s`, r.source(), r.to.URL, r.options, r.more), nil, all.Connectors()...)
+			with (tables = array['app.*'], discover_every = '1s' %s);`, r.source(), r.to.URL, r.options)
 	})
-	r.Opt.Rate = 0
 	return r
 }
 

@@ -16,38 +16,31 @@ import (
 	"github.com/sabot-stream/sabot/sqljob"
 )
 
-// onDemandRig runs the job meters, whose mirror db has no destination.
-type onDemandRig struct {
-	mirrorRig
-	views string
-}
-
-func newOnDemandRig(t *testing.T, source string) *onDemandRig {
-	r := &onDemandRig{}
-	r.Cluster = runtest.NewCluster(t, func() *sabot.Job {
-		return sqljob.Parse("meters.sql", fmt.Sprintf(`create mirror db from (%s)
-			with (exclude = '*.users.password', discover_every = '200ms'); %s`, source, r.views), nil, all.Connectors()...)
+// newOnDemandRig returns a rig whose mirror db has no destination.
+func newOnDemandRig(t *testing.T, source string) *mirrorRig {
+	r := &mirrorRig{}
+	r.define(t, func() string {
+		return "create mirror db from (" + source + ") with (exclude = '*.users.password', discover_every = '200ms');"
 	})
-	r.Opt.Rate = 0
 	return r
 }
 
 // runWith runs the job until it is idle, with a view for each text of the form "name as query".
-func (r *onDemandRig) runWith(views ...string) {
+func (r *mirrorRig) runWith(views ...string) {
 	r.T.Helper()
 	r.setViews(views...)
 	r.run()
 }
 
-func (r *onDemandRig) setViews(views ...string) {
-	r.views = ""
+func (r *mirrorRig) setViews(views ...string) {
+	r.more = ""
 	for _, v := range views {
-		r.views += "create materialized view " + v + ";"
+		r.more += "create materialized view " + v + ";"
 	}
 }
 
 // ask returns the sorted rows of a query over the bucket, or its error. Without grants, it may read everything.
-func (r *onDemandRig) ask(query string, grants ...string) string {
+func (r *mirrorRig) ask(query string, grants ...string) string {
 	db := session.Open(session.Options{Bucket: r.Bucket})
 	defer db.Close()
 	sess := db.ClientSession()
@@ -62,28 +55,28 @@ func (r *onDemandRig) ask(query string, grants ...string) string {
 	return strings.Join(slices.Sorted(slices.Values(rows)), " ")
 }
 
-func (r *onDemandRig) expect(query, want string, grants ...string) {
+func (r *mirrorRig) expect(query, want string, grants ...string) {
 	r.T.Helper()
 	if got := r.ask(query, grants...); got != want {
 		r.T.Errorf("%s: got %q, want %q", query, got, want)
 	}
 }
 
-func (r *onDemandRig) expectError(query, phrase string, grants ...string) {
+func (r *mirrorRig) expectError(query, phrase string, grants ...string) {
 	r.T.Helper()
 	if got := r.ask(query, grants...); !strings.Contains(got, phrase) {
 		r.T.Errorf("%s: got %q, want an error with %q", query, got, phrase)
 	}
 }
 
-func (r *onDemandRig) expectRefused(view, phrase string) {
+func (r *mirrorRig) expectRefused(view, phrase string) {
 	r.T.Helper()
-	before := r.views
-	r.views += "create materialized view " + view
+	before := r.more
+	r.more += "create materialized view " + view
 	if err := r.tryRun(); err == nil || !strings.Contains(err.Error(), phrase) {
 		r.T.Errorf("%s: got %v, want an error with %q", view, err, phrase)
 	}
-	r.views = before
+	r.more = before
 }
 
 const listColumns = `select table_name || '.' || column_name from information_schema.columns
@@ -91,7 +84,7 @@ const listColumns = `select table_name || '.' || column_name from information_sc
 		where table_type = 'BASE TABLE')`
 
 // editOnDemand adds and drops views. expectCaptured checks what the job has set up in the database.
-func editOnDemand(r *onDemandRig, exec func(...string), expectCaptured func(tables ...string)) {
+func editOnDemand(r *mirrorRig, exec func(...string), expectCaptured func(tables ...string)) {
 	exec("create table orders (id int primary key, who int, cents int, note text)",
 		"insert into orders values (1, 1, 10, 'a'), (2, 1, 5, 'b'), (3, 2, 7, null)",
 		"create table users (id int primary key, name text, password text)",
@@ -183,7 +176,7 @@ func TestMirrorOnDemandInPostgres(t *testing.T) {
 }
 
 // checkValuesOfAllTypes compares the stored rows of a table with a view of them.
-func checkValuesOfAllTypes(r *onDemandRig, db *servertest.Database) {
+func checkValuesOfAllTypes(r *mirrorRig, db *servertest.Database) {
 	db.Exec("create type mood as enum ('sad', 'glad')",
 		`create table kinds (id uuid primary key, s int2, f float4, d numeric(10, 2), n numeric, b bool, v varchar(9),
 			c char(3), x bytea, day date, at timestamptz, i interval, j jsonb, l int[], m mood)`,
@@ -201,7 +194,7 @@ func checkValuesOfAllTypes(r *onDemandRig, db *servertest.Database) {
 
 // A cluster captures a table on demand, and edits give the mirror a destination and remove it again.
 func TestMirrorGainsAndLosesItsDestination(t *testing.T) {
-	r := &onDemandRig{mirrorRig: *newMirrorRig(t, servertest.StartPostgres(t))}
+	r := newMirrorRig(t, servertest.StartPostgres(t))
 	t.Parallel()
 	r.from.Exec("create table app.a (id int primary key)", "create table app.b (id int primary key)",
 		"insert into app.a values (1)", "insert into app.b values (1)")

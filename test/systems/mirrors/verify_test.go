@@ -27,7 +27,7 @@ import (
 var verifyRows = flag.Int("verify-rows", 1_000_000, "number of rows among which TestVerifyTransfer hides a change")
 
 // onEachServer runs a test for each kind of source. MariaDB belongs to the full tier.
-func onEachServer(t *testing.T, test func(*testing.T, *verifyRig)) {
+func onEachServer(t *testing.T, test func(*testing.T, *mirrorRig)) {
 	tier.Integration(t)
 	t.Parallel()
 	for _, server := range []string{"postgres", "mysql", "mariadb"} {
@@ -36,7 +36,7 @@ func onEachServer(t *testing.T, test func(*testing.T, *verifyRig)) {
 				tier.Full(t)
 			}
 			t.Parallel()
-			test(t, newVerifyRig(t, server))
+			test(t, newRigOn(t, server))
 		})
 	}
 }
@@ -54,14 +54,12 @@ func summarize(tables []verification.Table) (lines []string) {
 }
 
 func TestVerifyFindsAndRepairs(t *testing.T) {
-	onEachServer(t, func(t *testing.T, r *verifyRig) {
+	onEachServer(t, func(t *testing.T, r *mirrorRig) {
 		r.fill("numbered", ", primary key (id)", 3000)
 		r.fill("named", ", primary key (name, id)", 3000)
 		r.options = fmt.Sprintf(", exclude = array['%s.numbered.note']", r.schema)
-		r.more = func() string {
-			return fmt.Sprintf(`create table total (primary key (total)) with (connector = 'postgres', url = '%s',
-				table = 'total', create = true); insert into total select sum(n) total from shop.numbered`, r.to.URL)
-		}
+		r.more = fmt.Sprintf(`create table total (primary key (total)) with (connector = 'postgres', url = '%s',
+			table = 'total', create = true); insert into total select sum(n) total from shop.numbered`, r.to.URL)
 		p := r.start()
 		r.verify(verification.ExitEqual, verification.Flags{})
 		equalAt := r.recorded("numbered").EqualAt
@@ -102,12 +100,10 @@ func TestVerifyFindsAndRepairs(t *testing.T) {
 // After a new copy, a verification no longer finds the writes that the log lacks. So the copy must
 // correct the queries too, even if they do not read the column that has caused it.
 func TestANewCopyCorrectsQueries(t *testing.T) {
-	onEachServer(t, func(t *testing.T, r *verifyRig) {
+	onEachServer(t, func(t *testing.T, r *mirrorRig) {
 		r.fill("a", ", primary key (id)", 3)
-		r.more = func() string {
-			return fmt.Sprintf(`create table total (primary key (total)) with (connector = 'postgres', url = '%s',
-				table = 'total', create = true); insert into total select sum(n) total from shop.a`, r.to.URL)
-		}
+		r.more = fmt.Sprintf(`create table total (primary key (total)) with (connector = 'postgres', url = '%s',
+			table = 'total', create = true); insert into total select sum(n) total from shop.a`, r.to.URL)
 		r.run()
 		for i, cause := range []func(){
 			func() { r.exec("alter table a add x int default 7") }, // the reader decides on this copy
@@ -130,7 +126,7 @@ func TestANewCopyCorrectsQueries(t *testing.T) {
 func TestVerifyStoppedJob(t *testing.T) {
 	tier.Integration(t)
 	t.Parallel()
-	r := newVerifyRig(t, "postgres")
+	r := newRigOn(t, "postgres")
 	r.fill("a", ", primary key (id)", 10)
 	r.run()
 	r.verify(verification.ExitEqual, verification.Flags{Table: []string{"a"}})
@@ -154,7 +150,7 @@ func TestVerifyStoppedJob(t *testing.T) {
 func TestVerifyKeysThatReadTheSame(t *testing.T) {
 	tier.Integration(t)
 	t.Parallel()
-	r := newVerifyRig(t, "mysql")
+	r := newRigOn(t, "mysql")
 	r.exec("set sql_mode = ''", "create table a (id enum('z', '') primary key, n int)",
 		"insert into a values ('z', 1), ('', 3)")
 	r.start()
@@ -168,7 +164,7 @@ func TestVerifyKeysThatReadTheSame(t *testing.T) {
 func TestVerifyRepairsByCopy(t *testing.T) {
 	tier.Integration(t)
 	t.Parallel()
-	r := newVerifyRig(t, "postgres")
+	r := newRigOn(t, "postgres")
 	r.fill("a", ", primary key (id)", 25_000)
 	r.start()
 	r.to.Exec("delete from app.a where id > 10")
@@ -179,7 +175,7 @@ func TestVerifyRepairsByCopy(t *testing.T) {
 }
 
 func TestVerifyTableWithoutKey(t *testing.T) {
-	onEachServer(t, func(t *testing.T, r *verifyRig) {
+	onEachServer(t, func(t *testing.T, r *mirrorRig) {
 		r.fill("a", "", 500)
 		r.exec("insert into a select * from a where id <= 2")
 		if r.server == "postgres" {
@@ -200,7 +196,7 @@ func TestVerifyTableWithoutKey(t *testing.T) {
 func TestVerifyWithSoftDeletes(t *testing.T) {
 	tier.Integration(t)
 	t.Parallel()
-	r := newVerifyRig(t, "postgres")
+	r := newRigOn(t, "postgres")
 	r.fill("a", ", primary key (id)", 10)
 	r.fill("log", ", primary key (id)", 10)
 	r.options = ", soft_delete_column = '_deleted', change_time_column = '_changed_at') " +
@@ -223,7 +219,7 @@ func TestVerifyWithSoftDeletes(t *testing.T) {
 
 // keepWriting updates, deletes and inserts the rows of a table with ids up to rows, until stop is
 // called.
-func (r *verifyRig) keepWriting(table string, rows int) (stop func()) {
+func (r *mirrorRig) keepWriting(table string, rows int) (stop func()) {
 	ctx, cancel := context.WithCancel(r.Ctx)
 	exec := r.connect()
 	var writer sync.WaitGroup
@@ -246,7 +242,7 @@ func (r *verifyRig) keepWriting(table string, rows int) (stop func()) {
 }
 
 func TestVerifyUnderWrites(t *testing.T) {
-	onEachServer(t, func(t *testing.T, r *verifyRig) {
+	onEachServer(t, func(t *testing.T, r *mirrorRig) {
 		r.fill("a", ", primary key (id)", 1000)
 		r.more = r.otherDestinations(t, "json")
 		r.start()
@@ -268,7 +264,7 @@ func TestContinuousVerification(t *testing.T) {
 	for _, mode := range []string{"process", "cluster", "invocations"} {
 		t.Run(mode, func(t *testing.T) {
 			t.Parallel()
-			r := newVerifyRig(t, "postgres")
+			r := newRigOn(t, "postgres")
 			r.fill("a", ", primary key (id)", 100)
 			r.run()
 			r.to.Exec("update app.a set n = -1 where id = 50")
@@ -296,7 +292,7 @@ func TestContinuousVerification(t *testing.T) {
 	}
 }
 
-func (r *verifyRig) invoke() {
+func (r *mirrorRig) invoke() {
 	r.T.Helper()
 	p := r.background(run.Invoke)
 	<-p.Ended
@@ -309,7 +305,7 @@ func (r *verifyRig) invoke() {
 func TestVerificationAcrossInvocations(t *testing.T) {
 	tier.Integration(t)
 	t.Parallel()
-	r := newVerifyRig(t, "postgres")
+	r := newRigOn(t, "postgres")
 	r.fill("a", ", primary key (id)", 500)
 	r.run()
 	r.to.Exec("delete from app.a where id = 499")
@@ -377,7 +373,7 @@ func TestVerifyTransfer(t *testing.T) {
 	tier.Full(t)
 	for _, server := range []string{"postgres", "mysql"} {
 		t.Run(server, func(t *testing.T) {
-			r := newVerifyRig(t, server)
+			r := newRigOn(t, server)
 			r.Ctx, r.Opt.Checkpoint = t.Context(), time.Second
 			var traffic atomic.Int64
 			r.url = countBytes(t, r.url, &traffic)

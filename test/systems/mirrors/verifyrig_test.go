@@ -10,10 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/connectors/all"
 	"github.com/sabot-stream/sabot/internal/base/clock"
 	"github.com/sabot-stream/sabot/internal/cli/verification"
 	"github.com/sabot-stream/sabot/internal/control/mirrors"
@@ -22,7 +20,6 @@ import (
 	"github.com/sabot-stream/sabot/internal/testutil/runtest"
 	"github.com/sabot-stream/sabot/internal/testutil/servertest"
 	"github.com/sabot-stream/sabot/run"
-	"github.com/sabot-stream/sabot/sqljob"
 )
 
 var (
@@ -39,23 +36,11 @@ func TestMain(m *testing.M) {
 	os.Exit(code)
 }
 
-// verifyRig is a mirrorRig for any source. The tables have the same names in the schema app of its
-// destination.
-type verifyRig struct {
-	*mirrorRig
-	server string // postgres, mysql or mariadb
-	url    string // of the source
-	schema string
-	// connect returns a function that executes statements in a session of its own.
-	connect func() func(...string)
-	exec    func(...string)
-	// more returns the statements of the job besides the mirror shop. It may be nil.
-	more func() string
-}
-
-func newVerifyRig(t testing.TB, server string) *verifyRig {
+// newRigOn returns a rig whose source is on a shared server of the given kind. The mirror shop
+// copies the tables to the schema app of the destination.
+func newRigOn(t testing.TB, server string) *mirrorRig {
 	postgres := sharedPostgres.Get(t)
-	r := &verifyRig{mirrorRig: &mirrorRig{to: postgres.Database(t)}, server: server}
+	r := &mirrorRig{to: postgres.Database(t), server: server}
 	if server == "postgres" {
 		r.from = postgres.Database(t)
 		t.Cleanup(r.from.DropSlots)
@@ -68,19 +53,15 @@ func newVerifyRig(t testing.TB, server string) *verifyRig {
 		r.connect = func() func(...string) { return shared.Session(t, db.Name).Exec }
 	}
 	r.exec = r.connect()
-	r.Cluster = runtest.NewCluster(t, func() *sabot.Job {
-		script := r.mirror("shop", fmt.Sprintf("connector = 'postgres', url = '%s', table = 'app.{table}'", r.to.URL))
-		if r.more != nil {
-			script += r.more()
-		}
-		return sqljob.Parse("meters.sql", script, nil, all.Connectors()...)
+	r.define(t, func() string {
+		return r.mirror("shop", fmt.Sprintf("connector = 'postgres', url = '%s', table = 'app.{table}'", r.to.URL))
 	})
-	r.Opt.Rate, r.Opt.Checkpoint = 0, 100*time.Millisecond
+	r.Opt.Checkpoint = 100 * time.Millisecond
 	return r
 }
 
 // mirror returns the statement for a mirror of the rig's source.
-func (r *verifyRig) mirror(name, to string) string {
+func (r *mirrorRig) mirror(name, to string) string {
 	from := fmt.Sprintf("connector = 'mysql', url = '%s'", r.url)
 	if r.server == "postgres" {
 		from = fmt.Sprintf("connector = 'postgres', url = '%s', create = true", r.url)
@@ -90,7 +71,7 @@ func (r *verifyRig) mirror(name, to string) string {
 }
 
 // start runs the job in the background, and waits until it has copied all tables.
-func (r *verifyRig) start() *runtest.Process {
+func (r *mirrorRig) start() *runtest.Process {
 	r.T.Helper()
 	r.run()
 	term := r.Manifest().Term
@@ -100,7 +81,7 @@ func (r *verifyRig) start() *runtest.Process {
 }
 
 // fill creates a table whose ids begin with 1.
-func (r *verifyRig) fill(table, key string, rows int) {
+func (r *mirrorRig) fill(table, key string, rows int) {
 	r.exec(fmt.Sprintf("create table %s (id bigint not null, name varchar(40) not null, n int, note varchar(99) %s)",
 		table, key))
 	numbers := "generate_series(1, %d) s(i)"
@@ -118,7 +99,7 @@ func (r *verifyRig) fill(table, key string, rows int) {
 }
 
 // hide executes statements such that the log does not have their changes of a table.
-func (r *verifyRig) hide(table string, statements ...string) {
+func (r *mirrorRig) hide(table string, statements ...string) {
 	if r.server != "postgres" {
 		r.exec("set sql_log_bin = 0")
 		r.exec(statements...)
@@ -131,12 +112,12 @@ func (r *verifyRig) hide(table string, statements ...string) {
 		"commit")
 }
 
-func (r *verifyRig) store() *checkpoint.Store {
+func (r *mirrorRig) store() *checkpoint.Store {
 	return &checkpoint.Store{Bucket: r.Bucket, Paths: checkpoint.NewPaths("meters"), Clock: clock.Real()}
 }
 
 // command runs the verify command, and checks its exit code.
-func (r *verifyRig) command(want int, f verification.Flags) string {
+func (r *mirrorRig) command(want int, f verification.Flags) string {
 	r.T.Helper()
 	outline, err := r.Job().Plan()
 	if err != nil {
@@ -151,7 +132,7 @@ func (r *verifyRig) command(want int, f verification.Flags) string {
 	return out.String()
 }
 
-func (r *verifyRig) verify(want int, f verification.Flags) []verification.Table {
+func (r *mirrorRig) verify(want int, f verification.Flags) []verification.Table {
 	r.T.Helper()
 	f.JSON = true
 	var report verification.Report
@@ -162,7 +143,7 @@ func (r *verifyRig) verify(want int, f verification.Flags) []verification.Table 
 }
 
 // recorded returns what the status says about the verification of a table of shop.
-func (r *verifyRig) recorded(table string) mirrors.Progress {
+func (r *mirrorRig) recorded(table string) mirrors.Progress {
 	v, err := mirrors.ReadVerified(context.Background(), r.store(), r.Manifest().GetRun())
 	if err != nil {
 		r.T.Fatal(err)

@@ -12,8 +12,8 @@ import (
 	"github.com/sabot-stream/sabot/internal/cli/verification"
 )
 
-// otherDestinations returns verifyRig.more for mirrors to Iceberg, and to Kafka in some formats.
-func (r *verifyRig) otherDestinations(t *testing.T, formats ...string) func() string {
+// otherDestinations returns the statements for mirrors to Iceberg, and to Kafka in some formats.
+func (r *mirrorRig) otherDestinations(t *testing.T, formats ...string) string {
 	kafka, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.DefaultNumPartitions(2))
 	if err != nil {
 		t.Fatal(err)
@@ -28,7 +28,7 @@ func (r *verifyRig) otherDestinations(t *testing.T, formats ...string) func() st
 		script += r.mirror(f+"_events", fmt.Sprintf("connector = 'kafka', brokers = '%s', topic = '%s.{table}', %s",
 			kafka.ListenAddrs()[0], f, options[f]))
 	}
-	return func() string { return script }
+	return script
 }
 
 // typeCase has a type and at least two literals of it, separated by semicolons. After a ~, the
@@ -88,7 +88,7 @@ var mariaDBTypes = []typeCase{
 
 // Values of all types are equal at all destinations, and a change of any of them is found.
 func TestVerifyAllTypes(t *testing.T) {
-	onEachServer(t, func(t *testing.T, r *verifyRig) {
+	onEachServer(t, func(t *testing.T, r *mirrorRig) {
 		cases := map[string][]typeCase{"postgres": postgresTypes, "mysql": mysqlTypes,
 			"mariadb": slices.Concat(mysqlTypes, mariaDBTypes)}[r.server]
 		if r.server == "postgres" {
@@ -131,7 +131,7 @@ func TestVerifyAllTypes(t *testing.T) {
 
 // createWithTypes creates a table with a column for each case. It returns a statement that changes
 // all values of one row.
-func (r *verifyRig) createWithTypes(table string, cases []typeCase) (change string) {
+func (r *mirrorRig) createWithTypes(table string, cases []typeCase) (change string) {
 	const rows = 9 // the last has only nulls
 	columns, names := "id int primary key", "id"
 	var values [rows]string
