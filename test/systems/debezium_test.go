@@ -3,8 +3,6 @@ package systems
 import (
 	"encoding/binary"
 	"fmt"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 
@@ -23,10 +21,7 @@ func TestDebeziumAvroFiles(t *testing.T) {
 	sync := strings.Repeat("s", 16)
 	header := "Obj\x01\x02" + sized("avro.schema") + sized(schema) + "\x00" + sync
 	for i, event := range []string{"\x02c\x0e\x02", "\x02u\x0e\x04"} {
-		path := filepath.Join(j.Dir, fmt.Sprint(i, ".avro"))
-		if err := os.WriteFile(path, []byte(header+"\x02"+sized(event)+sync), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		j.PutNext("%d.avro", header+"\x02"+sized(event)+sync)
 		j.UntilIdle()
 		j.Has(0, fmt.Sprint("7,1970-01-0", i+2))
 	}

@@ -13,11 +13,8 @@ import (
 
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/iceberg"
-	"github.com/sabot-stream/sabot/internal/base/clock"
-	"github.com/sabot-stream/sabot/internal/control/savepoint"
 	"github.com/sabot-stream/sabot/internal/testutil/servertest"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
-	"github.com/sabot-stream/sabot/objstore/bucketurl"
 )
 
 // An edit deletes rows that others have added to a table only with consent, whenever they have arrived.
@@ -106,16 +103,12 @@ func TestARestoreAsksBeforeItDeletesForeignRows(t *testing.T) {
 		create table t (k int primary key, n int) with (connector = 'postgres', url = '%s', table = 't', create = true);
 		insert into t select k, max(n) from input group by k;`, db.URL)
 	w.Expect("run --until-idle", 0)
-	bucket, err := bucketurl.OpenExisting(t.Context(), w.Bucket())
-	w.Check(err)
-	defer bucket.Close()
-	keeper := savepoint.Offline{Bucket: bucket, Job: "j", Clock: clock.Real()}
-	w.Check(keeper.Create(t.Context(), "before", "before"))
+	w.Save("before")
 	w.Put("in/2.csv", "k,n\n1,2\n")
 	w.Expect("run --until-idle", 0)
 	w.Check(os.Remove(w.Dir + "/in/2.csv"))
 	db.Exec("insert into t values (9, 9)")
-	_, _, err = keeper.Restore(t.Context(), "before")
+	_, _, err := w.Offline().Restore(t.Context(), "before")
 	w.Check(err)
 	w.Expect("run --until-idle", 2, "all rows")
 	w.Expect("run --until-idle --existing-output=adopt", 0)

@@ -5,8 +5,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
-
-	"github.com/sabot-stream/sabot/internal/testutil/runtest"
 )
 
 func TestAnAddedViewDoesNotSilentlyStartAtTheLatestRecord(t *testing.T) {
@@ -30,7 +28,6 @@ func TestAnAddedViewDoesNotSilentlyStartAtTheLatestRecord(t *testing.T) {
 	w.Expect("run --until-idle", 2, "give the table an earlier start")
 	w.Edit("latest", "earliest")
 	w.Expect("run --until-idle", 0)
-	views := &runtest.Changing{Workspace: w}
-	wantRows(views, "older", "s", "7")
-	wantRows(views, "newer", "s", "7")
+	wantRows(w, "older", "s", "7")
+	wantRows(w, "newer", "s", "7")
 }

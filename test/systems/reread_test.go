@@ -13,19 +13,19 @@ import (
 )
 
 // newTotals runs a YAML job whose view and table aggregate a folder.
-func newTotals(t *testing.T) *runtest.Changing {
+func newTotals(t *testing.T) *runtest.Workspace {
 	w := newWorkspace(t, `sources: {in: {file: {url: DIR/in, columns: {k: string, n: int64}, watch: 1s}}}
 operators: {sums: {from: in, key_by: [k], aggregate: {total: max(n)}}}
 views: {totals: {from: sums}}
 sinks: {lake: {from: sums, iceberg: {url: DIR/lake, key: [k]}}}`, map[string]string{"in/1.csv": "k,n\na,1\na,2\nb,3\n"})
 	w.Expect("run --until-idle", 0)
-	return &runtest.Changing{Workspace: w}
+	return w
 }
 
 // wantRows compares a column of a view, in sorted order.
-func wantRows(c *runtest.Changing, name, column, want string) {
+func wantRows(c *runtest.Workspace, name, column, want string) {
 	c.Helper()
-	state, err := view.Open(c.Context(), c.Bucket(), "j")
+	state, err := view.Open(c.Context(), c.Store(), "j")
 	c.Check(err)
 	defer state.Close()
 	views, err := state.Materialized()
@@ -59,12 +59,12 @@ func TestAJobFileIsRebuiltFromInputThatStillExists(t *testing.T) {
 }
 
 func TestAJobFileIsNotRebuiltAtALoss(t *testing.T) {
-	for name, prepare := range map[string]func(*runtest.Changing){
-		"a file is gone": func(c *runtest.Changing) {
+	for name, prepare := range map[string]func(*runtest.Workspace){
+		"a file is gone": func(c *runtest.Workspace) {
 			c.Put("in/2.csv", "k,n\nb,4\n")
 			c.Check(os.Remove(c.Dir + "/in/1.csv"))
 		},
-		"all files are gone": func(c *runtest.Changing) { c.Check(os.Remove(c.Dir + "/in/1.csv")) },
+		"all files are gone": func(c *runtest.Workspace) { c.Check(os.Remove(c.Dir + "/in/1.csv")) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := newTotals(t)

@@ -12,10 +12,8 @@ import (
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/internal/sql/session"
 	"github.com/sabot-stream/sabot/internal/testutil/runtest"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
-	"github.com/sabot-stream/sabot/objstore/file"
 	"github.com/sabot-stream/sabot/run"
 	"github.com/sabot-stream/sabot/sqljob"
 )
@@ -46,13 +44,9 @@ func (j topicJob) produce(records ...*kgo.Record) {
 
 func (j topicJob) want(query, want string) {
 	j.Helper()
-	bucket, err := file.Open(j.Bucket(), file.Options{})
+	out, err := askOnce(j.T, j.Store(), query)
 	j.Check(err)
-	db := session.Open(session.Options{Bucket: bucket})
-	defer db.Close()
-	var out strings.Builder
-	j.Check(db.Session().Run(j.Context(), "query", query, session.CSV(&out)))
-	if got := strings.Join(strings.Fields(out.String())[1:], " "); got != want {
+	if _, got, _ := strings.Cut(out, " "); got != want {
 		j.Fatalf("%s: got %q, want %q", query, got, want)
 	}
 }
@@ -97,16 +91,15 @@ func TestABacklogOutlastsARestart(t *testing.T) {
 	j := newTopicJob(t, timedTopic+closedWindows("v", 10))
 	j.loadDevices(2000) // At the cluster's rate, these outlast the test's timeout.
 	job := func() *sabot.Job { return sqljob.Parse("meters.sql", j.Text, nil, j.Connectors...) }
+	bucket := j.Store()
 	c := runtest.NewCluster(t, job)
-	bucket, err := file.Open(j.Bucket(), file.Options{})
-	j.Check(err)
 	c.Bucket, c.Opt.Rate = bucket, 1000
 	coordinator, worker := c.Coordinator(), c.Worker("first")
 	c.Wait(coordinator, "the first devices", func(m *pb.Manifest) bool { return checkpoint.RowsRead(m) > 400 })
 	coordinator.Kill()
 	worker.Kill()
 
-	_, err = run.Run(t.Context(), job(), run.Options{Store: bucket, UntilIdle: true, Log: c.Opt.Log})
+	_, err := run.Run(t.Context(), job(), run.Options{Store: bucket, UntilIdle: true, Log: c.Opt.Log})
 	j.Check(err)
 	j.want("select sum(n) from meters.v", "200000")
 }

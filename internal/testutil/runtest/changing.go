@@ -12,71 +12,49 @@ import (
 	"github.com/sabot-stream/sabot/internal/control/health"
 	"github.com/sabot-stream/sabot/internal/storage/deadletter"
 	"github.com/sabot-stream/sabot/objstore"
-	"github.com/sabot-stream/sabot/objstore/bucketurl"
 	"github.com/sabot-stream/sabot/run"
 	"github.com/sabot-stream/sabot/view"
 )
 
-// Changing is a workspace whose SQL job reads tables as Debezium events from folders.
-type Changing struct {
-	*Workspace
-	files int
-}
-
-// Upsert writes rows, given as the members of JSON objects, in a new file.
-func (c *Changing) Upsert(table string, rows ...string) {
+// Upsert adds a file of Debezium events to a table's folder. Each row is given as the members of a
+// JSON object.
+func (w *Workspace) Upsert(table string, rows ...string) {
 	var events strings.Builder
 	for _, row := range rows {
 		fmt.Fprintf(&events, `{"op": "u", "after": {%s}}`+"\n", row)
 	}
-	c.events(table, events.String())
+	w.PutNext(table+"/%03d.jsonl", events.String())
 }
 
-// Delete writes the deletion of a row in a new file.
-func (c *Changing) Delete(table string, id int) {
-	c.events(table, fmt.Sprintf(`{"op": "d", "before": {"id": %d}}`+"\n", id))
-}
-
-func (c *Changing) events(table, lines string) {
-	c.files++
-	c.Put(fmt.Sprintf("%s/%03d.jsonl", table, c.files), lines)
+// Delete is like Upsert, for the deletion of a row.
+func (w *Workspace) Delete(table string, id int) {
+	w.PutNext(table+"/%03d.jsonl", fmt.Sprintf(`{"op": "d", "before": {"id": %d}}`+"\n", id))
 }
 
 // Turn runs the job until it has read everything, with the default limit on bad records.
-func (c *Changing) Turn(change func(*run.Options)) error {
-	opt := run.Options{Bucket: c.Dir + "/bucket", UntilIdle: true, Log: slog.New(slog.DiscardHandler),
-		Notice: func(string) {}}
+func (w *Workspace) Turn(change func(*run.Options)) error {
+	opt := run.Options{UntilIdle: true, Log: slog.New(slog.DiscardHandler), Notice: func(string) {}}
 	if change != nil {
 		change(&opt)
 	}
-	_, err := run.Run(c.Context(), c.Job(), opt)
+	_, err := w.RunWith(opt)
 	return err
 }
 
 // MustTurn is like Turn, but fails the test after an error.
-func (c *Changing) MustTurn() {
-	c.Helper()
-	if err := c.Turn(nil); err != nil {
-		c.Fatal(err)
+func (w *Workspace) MustTurn() {
+	w.Helper()
+	if err := w.Turn(nil); err != nil {
+		w.Fatal(err)
 	}
-}
-
-// Bucket opens the job's bucket until the test ends.
-func (c *Changing) Bucket() objstore.Bucket {
-	b, err := bucketurl.OpenExisting(c.Context(), c.Dir+"/bucket")
-	if err != nil {
-		c.Fatal(err)
-	}
-	c.Cleanup(func() { b.Close() })
-	return b
 }
 
 // WantView checks the number of rows of a view, and what it reports as omitted.
-func (c *Changing) WantView(name string, rows, omitted int64, reason string) {
-	c.Helper()
-	gotRows, got := viewSize(c.T, c.Bucket(), "j", name)
+func (w *Workspace) WantView(name string, rows, omitted int64, reason string) {
+	w.Helper()
+	gotRows, got := viewSize(w.T, w.Store(), "j", name)
 	if gotRows != rows || got.Rows != omitted || !strings.Contains(got.Reason, reason) {
-		c.Fatalf("view %s has %d rows and omits %+v, want %d rows and %d omitted for %q",
+		w.Fatalf("view %s has %d rows and omits %+v, want %d rows and %d omitted for %q",
 			name, gotRows, got, rows, omitted, reason)
 	}
 }
@@ -106,16 +84,16 @@ func viewSize(t *testing.T, b objstore.Bucket, job, name string) (rows int64, om
 }
 
 // WantLetters checks the dead letters, and that the manifest and the job's health agree with them.
-func (c *Changing) WantLetters(failing, repaired int) {
-	c.Helper()
-	manifest, gotFailing, gotRepaired := ListFailures(c.T, c.Bucket(), "j")
+func (w *Workspace) WantLetters(failing, repaired int) {
+	w.Helper()
+	manifest, gotFailing, gotRepaired := ListFailures(w.T, w.Store(), "j")
 	counted, problems := checkpoint.FailingRows(manifest), health.Assess(manifest, time.Now()).Problems
 	if gotFailing != failing || gotRepaired != repaired || counted != int64(failing) || manifest.Dead != 0 {
-		c.Fatalf("%d failures are listed, %d counted and %d repaired, and %d are permanent; want %d, and %d repaired",
+		w.Fatalf("%d failures are listed, %d counted and %d repaired, and %d are permanent; want %d, and %d repaired",
 			gotFailing, counted, gotRepaired, manifest.Dead, failing, repaired)
 	}
 	if (len(problems) > 0) != (failing > 0) {
-		c.Fatalf("with %d failing rows, the problems are %q", failing, problems)
+		w.Fatalf("with %d failing rows, the problems are %q", failing, problems)
 	}
 }
 

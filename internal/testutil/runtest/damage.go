@@ -12,7 +12,6 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/internal/base/clock"
 	"github.com/sabot-stream/sabot/internal/control/savepoint"
-	"github.com/sabot-stream/sabot/objstore/bucketurl"
 	"github.com/sabot-stream/sabot/run"
 )
 
@@ -56,10 +55,7 @@ func (w *Workspace) Objects(pattern string) (paths []string) {
 
 // Offline returns the editor of the job's savepoints.
 func (w *Workspace) Offline() savepoint.Offline {
-	bucket, err := bucketurl.Open(w.Context(), w.Bucket())
-	w.Check(err)
-	w.Cleanup(func() { bucket.Close() })
-	return savepoint.Offline{Bucket: bucket, Job: "j", Clock: clock.Real()}
+	return savepoint.Offline{Bucket: w.Store(), Job: "j", Clock: clock.Real()}
 }
 
 // Save creates a savepoint.
@@ -69,7 +65,7 @@ func (w *Workspace) Save(name string) { w.Check(w.Offline().Create(w.Context(), 
 // Either way, no damage is left at the end. It returns what the recovery has printed, if one was needed.
 func (w *Workspace) RunOrRecover() (said string) {
 	w.Helper()
-	_, err := run.Run(w.Context(), w.Job(), run.Options{Bucket: w.Dir + "/bucket", UntilIdle: true, Lanes: 2})
+	_, err := w.RunWith(run.Options{UntilIdle: true, Lanes: 2})
 	if err != nil && !strings.Contains(err.Error(), "sabot recover") {
 		w.Fatalf("the error does not name the remedy: %v", err)
 	}
@@ -82,7 +78,7 @@ func (w *Workspace) RunOrRecover() (said string) {
 	if out := w.Expect("run --until-idle", 0); strings.Contains(out, "damaged") {
 		w.Fatalf("after the recovery, the job says: %s", out)
 	}
-	report, err := checkpoint.Fsck(w.Context(), w.Offline().Bucket, "j")
+	report, err := checkpoint.Fsck(w.Context(), w.Store(), "j")
 	if err != nil || !report.OK() {
 		w.Fatalf("after the recovery, fsck reports %+v, %v", report, err)
 	}

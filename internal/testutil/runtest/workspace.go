@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"errors"
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -13,6 +14,8 @@ import (
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/connectors/option"
 	"github.com/sabot-stream/sabot/internal/testutil/yamljob"
+	"github.com/sabot-stream/sabot/objstore"
+	"github.com/sabot-stream/sabot/objstore/bucketurl"
 	"github.com/sabot-stream/sabot/run"
 )
 
@@ -25,10 +28,21 @@ type Workspace struct {
 	MaxBad    string // the value of --max-bad; empty: 100%
 
 	Connectors []option.Connector // that the job can name, besides the built-in ones
+
+	files int // that PutNext has written
 }
 
 // Bucket returns the path or URL of the job's bucket.
 func (w *Workspace) Bucket() string { return cmp.Or(w.Remote, w.Dir+"/bucket") }
+
+// Store opens the job's bucket until the test ends.
+func (w *Workspace) Store() objstore.Bucket {
+	w.Helper()
+	bucket, err := bucketurl.Open(w.Context(), w.Bucket())
+	w.Check(err)
+	w.Cleanup(func() { bucket.Close() })
+	return bucket
+}
 
 // NewWorkspace returns a workspace for a Go job named j, with input files by their paths. It makes
 // the test parallel.
@@ -47,6 +61,15 @@ func (w *Workspace) Put(name, body string) {
 	if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o755), os.WriteFile(path, []byte(body), 0o644)); err != nil {
 		w.Fatal(err)
 	}
+}
+
+// PutNext writes a new file and returns its path. The files of a workspace are numbered from 1, and
+// the pattern formats the number, as in "in/%03d.csv".
+func (w *Workspace) PutNext(pattern, body string) string {
+	w.files++
+	name := fmt.Sprintf(pattern, w.files)
+	w.Put(name, body)
+	return filepath.Join(w.Dir, name)
 }
 
 // Edit replaces the first occurrence of a text in the job.
@@ -80,11 +103,24 @@ func (w *Workspace) Expect(command string, code int, phrases ...string) string {
 	return out.String()
 }
 
+// RunWith runs the job on the workspace's bucket.
+func (w *Workspace) RunWith(o run.Options) (run.Result, error) {
+	o.Bucket = w.Bucket()
+	return run.Run(w.Context(), w.Job(), o)
+}
+
+// Published returns the paths of a folder's files, except for hidden ones.
+func (w *Workspace) Published(folder string) []string {
+	paths, err := filepath.Glob(filepath.Join(w.Dir, folder, "[^.]*.*"))
+	w.Check(err)
+	return paths
+}
+
 // Lines returns the sorted lines of a folder's published files.
 func (w *Workspace) Lines(folder string) (all []string) {
-	paths, _ := filepath.Glob(filepath.Join(w.Dir, folder, "*.jsonl"))
-	for _, path := range paths {
-		body, _ := os.ReadFile(path)
+	for _, path := range w.Published(folder) {
+		body, err := os.ReadFile(path)
+		w.Check(err)
 		all = append(all, strings.Split(strings.TrimSpace(string(body)), "\n")...)
 	}
 	slices.Sort(all)

@@ -8,7 +8,6 @@ import (
 
 	"github.com/sabot-stream/sabot/internal/testutil/runtest"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
-	"github.com/sabot-stream/sabot/objstore/bucketurl"
 	"github.com/sabot-stream/sabot/view"
 )
 
@@ -34,10 +33,7 @@ func newViewEdit(t *testing.T, operators string) *runtest.Workspace {
 // rowsOfView returns the sorted rows of the view v.
 func rowsOfView(w *runtest.Workspace) (rows []string) {
 	w.Helper()
-	bucket, err := bucketurl.OpenExisting(w.Context(), w.Bucket())
-	w.Check(err)
-	defer bucket.Close()
-	state, err := view.Open(w.Context(), bucket, "j")
+	state, err := view.Open(w.Context(), w.Store(), "j")
 	w.Check(err)
 	defer state.Close()
 	views, err := state.Materialized()

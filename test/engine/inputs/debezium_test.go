@@ -2,8 +2,6 @@ package inputs
 
 import (
 	"fmt"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 
@@ -17,13 +15,7 @@ func TestDebeziumFiles(t *testing.T) {
 		return fmt.Sprintf(`{"op":%q,"source":{"lsn":%d},"before":{"id":%d},"after":{"id":%[3]d,"k":%q,"v":%v}}`,
 			op, lsn, id, k, v)
 	}
-	add := func(events ...string) {
-		j.Files++
-		path := filepath.Join(j.Dir, fmt.Sprint(j.Files, ".jsonl"))
-		if err := os.WriteFile(path, []byte(strings.Join(events, "\n")), 0o600); err != nil {
-			t.Fatal(err)
-		}
-	}
+	add := func(events ...string) { j.PutNext("%d.jsonl", strings.Join(events, "\n")) }
 	first := []string{event(1, "r", 1, "x", 1), event(2, "c", 2, "x", 2), event(3, "c", 3, "y", 4)}
 	add(first...)
 	add(event(4, "u", 1, "__debezium_unavailable_value", 8), event(5, "d", 2, "", 0), "null")

@@ -16,8 +16,8 @@ import (
 )
 
 // newChanging declares tables, given as "name (columns)", each with the key id.
-func newChanging(t *testing.T, statements string, tables ...string) *runtest.Changing {
-	c := &runtest.Changing{Workspace: runtest.NewWorkspace(t, "", nil)}
+func newChanging(t *testing.T, statements string, tables ...string) *runtest.Workspace {
+	c := runtest.NewWorkspace(t, "", nil)
 	c.Text = ""
 	for _, table := range tables {
 		name, _, _ := strings.Cut(table, " ")
@@ -257,17 +257,17 @@ func TestStateFollowsTheCurrentRows(t *testing.T) {
 		}
 	}
 	update(10)
-	before := liveRows(t, c.Bucket())
+	before := liveRows(t, c.Store())
 	for range 4 {
 		update(2500)
 	}
-	for table, rows := range liveRows(t, c.Bucket()) {
+	for table, rows := range liveRows(t, c.Store()) {
 		if rows > before[table] {
 			t.Errorf("table %s has grown from %d to %d rows", table, before[table], rows)
 		}
 	}
 	// Rows that no query shows, and values that grow, would still take space. Each run has added a segment.
-	manifest, _, _ := runtest.ListFailures(t, c.Bucket(), "j")
+	manifest, _, _ := runtest.ListFailures(t, c.Store(), "j")
 	for table, size := range checkpoint.TableSizes(manifest) {
 		if size.Rows > 400 || size.Bytes > 64<<10 {
 			t.Errorf("table %s stores %d rows in %d bytes", table, size.Rows, size.Bytes)
@@ -327,7 +327,7 @@ func TestThePageSeparatesFailingRowsFromRepairs(t *testing.T) {
 	c.Delete("stock", 1)
 	c.MustTurn()
 	var got web.DeadLetters
-	getFromPage(t, c.Bucket(), "j/dead-letters", &got)
+	getFromPage(t, c.Store(), "j/dead-letters", &got)
 	if got.Total != 0 || len(got.Failing) != 1 || len(got.Repaired) != 1 {
 		t.Fatalf("got %+v, want one group of failing rows and one of repairs", got)
 	}

@@ -22,7 +22,7 @@ func totalsWithoutInput(t *testing.T) *runtest.Workspace {
 
 func wantIntact(w *runtest.Workspace) {
 	w.Helper()
-	if report, err := checkpoint.Fsck(w.Context(), w.Offline().Bucket, "j"); err != nil || !report.OK() {
+	if report, err := checkpoint.Fsck(w.Context(), w.Store(), "j"); err != nil || !report.OK() {
 		w.Fatalf("fsck reports %+v, %v", report, err)
 	}
 }

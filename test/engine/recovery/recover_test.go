@@ -25,7 +25,7 @@ import (
 // wantTotals checks the view totals, whose rows are given as "k=total".
 func wantTotals(w *runtest.Workspace, want ...string) {
 	w.Helper()
-	v, err := view.Open(w.Context(), w.Offline().Bucket, "j")
+	v, err := view.Open(w.Context(), w.Store(), "j")
 	w.Check(err)
 	defer v.Close()
 	views, err := v.Materialized()
@@ -103,7 +103,7 @@ func TestSavepointOutlivesTheManifest(t *testing.T) {
 		t.Run(how, func(t *testing.T) {
 			w := savedTotals(t)
 			w.Check(errors.Join(damage(w.Dir+"/bucket/j/CURRENT"), os.Remove(w.Dir+"/in/1.csv")))
-			report, err := checkpoint.Fsck(t.Context(), w.Offline().Bucket, "j")
+			report, err := checkpoint.Fsck(t.Context(), w.Store(), "j")
 			if err != nil || len(report.Bad) != 1 || report.Pins != 1 {
 				t.Errorf("fsck reports %+v, %v, want one bad object and one savepoint", report, err)
 			}
@@ -126,7 +126,7 @@ func TestViewIsNotReadFromAReplacedPack(t *testing.T) {
 	w.Check(err)
 	w.Check(os.WriteFile(packs[len(packs)-1], previous, 0o644))
 
-	v, err := view.Open(w.Context(), w.Offline().Bucket, "j")
+	v, err := view.Open(w.Context(), w.Store(), "j")
 	w.Check(err)
 	defer v.Close()
 	views, err := v.Materialized()
@@ -205,7 +205,7 @@ func TestRecoveryOfADamagedSplitArchive(t *testing.T) {
 			}
 			w.Expect("run --until-idle", 0)
 			w.Expect("run --until-idle", 0)
-			manifest, _, err := checkpoint.Store{Bucket: w.Offline().Bucket, Paths: checkpoint.NewPaths("j")}.Read(t.Context())
+			manifest, _, err := checkpoint.Store{Bucket: w.Store(), Paths: checkpoint.NewPaths("j")}.Read(t.Context())
 			w.Check(err)
 			archive := manifest.Sources[0].Archive
 			if archive == nil {

@@ -19,7 +19,7 @@ func TestRecoveryOnS3(t *testing.T) {
 		t.Run(damage, func(t *testing.T) {
 			w := runtest.SQLWorkspace(t, totalsJob)
 			w.Remote = server.Bucket(damage)
-			ctx, bucket := t.Context(), w.Offline().Bucket
+			ctx, bucket := t.Context(), w.Store()
 			w.Put("in/1.csv", "k,n\na,1\nb,2\n")
 			w.Expect("run --until-idle", 0)
 			w.Save("good")

@@ -14,7 +14,7 @@ import (
 // manifest returns the job's committed manifest.
 func manifest(w *runtest.Workspace) *pb.Manifest {
 	w.Helper()
-	manifest, _, err := checkpoint.Store{Bucket: w.Offline().Bucket, Paths: checkpoint.NewPaths("j")}.Read(w.Context())
+	manifest, _, err := checkpoint.Store{Bucket: w.Store(), Paths: checkpoint.NewPaths("j")}.Read(w.Context())
 	w.Check(err)
 	return manifest
 }

@@ -54,21 +54,21 @@ func TestLogThatMissedChangesIsRefused(t *testing.T) {
 	r := newRig(t, job("z: {from: in, key_by: [k], aggregate: {a: count()}}; "+
 		"y: {from: in, key_by: [k], aggregate: {a: sum(m)}}",
 		changes)+"  other: {from: y, file: {url: DIR/other, format: csv, changes: true}}\n")
-	without := r.text
-	r.text += sink
+	without := r.Text
+	r.Text += sink
 	r.run("a,1,0,1", "b,1,0,1")
 	r.edit("  copy: {from: z", "  renamed: {from: y")
 	r.refused(`"renamed": rows that it has published may stay`)
-	r.text = without
+	r.Text = without
 	r.run("a,1,0,2")
-	r.text += sink
+	r.Text += sink
 	r.refused("has missed the changes")
 	r.edit("  copy:", "  renamed:")
 	r.refused("has missed the changes")
 
 	r.expect("copy", "a,1+ b,1+") // this empties the folder
 	_, err := r.start(run.Options{AllowStateLoss: true})
-	r.must(err)
+	r.Check(err)
 	r.run("b,1,0,3")
 	r.expect("copy", "a,2+ b,1+ b,1- b,2+")
 }
@@ -77,7 +77,7 @@ func TestSecondLogInAFolderStartsWithCurrentRows(t *testing.T) {
 	r := newRig(t, job("z: {from: in, key_by: [k], aggregate: {a: count()}}", changes))
 	r.run("a,1,0,1")
 	r.expect("out", "a,1+")
-	r.text += "  copy: {from: z, " + changes + "}\n"
+	r.Text += "  copy: {from: z, " + changes + "}\n"
 	r.run()
 	r.expect("out", "a,1+")
 }
@@ -91,7 +91,7 @@ func TestFinalResultGainsAColumn(t *testing.T) {
 	r.run("a,9,10,4")
 	r.edit(" watch: 1s,", "")
 	_, err := r.startWith(run.Run, run.Options{})
-	r.must(err)
+	r.Check(err)
 	r.expect("out", "10,2,11 30,1,5")
 	r.expect("copy", "10,2,11 30,1,5")
 }
@@ -121,7 +121,7 @@ type database struct {
 func newDatabase(r *rig) database {
 	url := servertest.StartPostgres(r.T).URL("postgres")
 	db, err := pgx.Connect(r.Context(), url)
-	r.must(err)
+	r.Check(err)
 	r.Cleanup(func() { db.Close(r.Context()) })
 	r.edit("PGURL", url)
 	return database{r, url, db}
@@ -130,13 +130,13 @@ func newDatabase(r *rig) database {
 func (d database) exec(sql string) {
 	d.r.Helper()
 	_, err := d.db.Exec(d.r.Context(), sql)
-	d.r.must(err)
+	d.r.Check(err)
 }
 
 func (d database) expect(table, want string) {
 	d.r.Helper()
 	var got string
-	d.r.must(d.db.QueryRow(d.r.Context(), "select string_agg(t::text, '' order by k) from "+table+" t").Scan(&got))
+	d.r.Check(d.db.QueryRow(d.r.Context(), "select string_agg(t::text, '' order by k) from "+table+" t").Scan(&got))
 	if got != want {
 		d.r.Errorf("%s: got %s, want %s\n%s", table, got, want, d.r.notices)
 	}
@@ -180,13 +180,13 @@ func TestCapturedTableNeedsNoFlag(t *testing.T) {
 				"sinks:\n  copy: {from: z, postgres: {url: '"+db.url+"', table: more, key: [k], create: true}}\n")
 			r.run()
 			db.expect("more", "(a,1)(b,5)")
-			first := r.text
+			first := r.Text
 			r.edit(c.from, c.to)
 			db.exec("update events set n = 2 where k = 'a'")
 			r.run()
 			db.expect("totals", c.want)
 			db.expect("more", c.want)
-			r.text = first
+			r.Text = first
 			db.exec("delete from events where k = 'a'")
 			r.run()
 			db.expect("(select k from totals)", "(b)")

@@ -19,8 +19,8 @@ func manyKeys(t *testing.T, operators string) *rig {
 		rows = append(rows, fmt.Sprintf("k%d,%d,%d,1", i, i, -i))
 	}
 	r.run(rows...)
-	for _, name := range r.outputs("out") {
-		r.must(os.Remove(name))
+	for _, name := range r.Published("out") {
+		r.Check(os.Remove(name))
 	}
 	return r
 }
@@ -30,7 +30,7 @@ func TestTopOfChangelogChangesItsOrder(t *testing.T) {
 	r := manyKeys(t, "p: {from: d, top: {n: 1, by: [n desc]}}; z: {from: p, select: [k, n, m]}")
 	r.edit("n desc", "m desc")
 	_, err := r.start(run.Options{AllowStateLoss: true}) // the log has the result of the old order
-	r.must(err)
+	r.Check(err)
 	r.expect("out", "k0,0,0+")
 	r.run("k0,0,-5,2")
 	r.expect("out", "k0,0,0- k1,1,-1+")

@@ -26,24 +26,24 @@ func TestWaitingRowsKeepTheirColumns(t *testing.T) {
 func TestSourceAndSinkComeAndGo(t *testing.T) {
 	r := newRig(t, job("z: {from: in, select: [n]}", hourly))
 	r.run("a,1,0,1")
-	first := r.text
+	first := r.Text
 	r.edit("sources:\n", "sources:\n"+source("more"), "from: in", "from: [in, more]",
 		"sinks:\n", "sinks:\n  copy: {from: z, file: {url: DIR/copy, format: csv, roll_age: 1h}}\n")
-	second := r.text
+	second := r.Text
 	r.add("more", "a,2,0,1")
 	r.run()
-	r.text = first
+	r.Text = first
 	r.run("a,3,0,1")
 	r.expect("copy", "2")
-	r.text = second
+	r.Text = second
 	r.add("more", "a,4,0,1")
 	r.run()
 	// Without any file sink, the waiting rows stay in the bucket.
-	r.text = "job: j\n" + job("z: {from: in, select: [n]}", "stdout: {}")
+	r.Text = "job: j\n" + job("z: {from: in, select: [n]}", "stdout: {}")
 	if waiting := r.run().Waiting; len(waiting) != 2 || !waiting[0].Removed {
 		t.Errorf("waiting: %v", waiting)
 	}
-	r.text = second
+	r.Text = second
 	r.run()
 	r.expect("out", "1 2 3 4")
 	r.expect("copy", "4")
@@ -58,13 +58,13 @@ func TestShortRunsShareAnOutput(t *testing.T) {
 			t.Fatalf("run %d: waiting: %v", i, waiting)
 		}
 	}
-	if packs, _ := filepath.Glob(r.dir + "/bucket/j/packs/*"); len(packs) > 16 {
+	if packs, _ := filepath.Glob(r.Dir + "/bucket/j/packs/*"); len(packs) > 16 {
 		t.Errorf("%d packs: sections were not merged", len(packs))
 	}
 	r.edit("1h", "5s") // due within the grace period
 	r.run()
-	if len(r.outputs("out")) != 1 {
-		t.Errorf("an idle run has published %v, want one file", r.outputs("out"))
+	if len(r.Published("out")) != 1 {
+		t.Errorf("an idle run has published %v, want one file", r.Published("out"))
 	}
 	r.expect("out", want)
 }

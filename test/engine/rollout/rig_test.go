@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -15,34 +14,27 @@ import (
 	gocmp "github.com/google/go-cmp/cmp"
 
 	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/connectors/option"
 	"github.com/sabot-stream/sabot/connectors/postgres"
-	"github.com/sabot-stream/sabot/internal/testutil/yamljob"
+	"github.com/sabot-stream/sabot/internal/testutil/runtest"
 	"github.com/sabot-stream/sabot/run"
 )
 
-// rig runs versions of one YAML job in a folder, for which DIR stands.
+// rig is a workspace that runs each version of its job as an invocation.
 type rig struct {
-	*testing.T
-	dir, text, notices string
-	files              int
+	*runtest.Workspace
+	notices string // of the last start
 }
 
 func newRig(t *testing.T, text string) *rig {
-	t.Parallel()
-	r := &rig{T: t, dir: t.TempDir(), text: "job: j\n" + text}
-	r.must(errors.Join(os.Mkdir(r.dir+"/in", 0o755), os.Mkdir(r.dir+"/more", 0o755)))
+	r := &rig{Workspace: runtest.NewWorkspace(t, text, nil)}
+	r.Connectors = []option.Connector{postgres.Connector()}
+	r.Check(errors.Join(os.Mkdir(r.Dir+"/in", 0o755), os.Mkdir(r.Dir+"/more", 0o755)))
 	return r
 }
 
-func (r *rig) must(err error) {
-	r.Helper()
-	if err != nil {
-		r.Fatal(err)
-	}
-}
-
 // edit replaces pairs of strings in the YAML job.
-func (r *rig) edit(pairs ...string) { r.text = strings.NewReplacer(pairs...).Replace(r.text) }
+func (r *rig) edit(pairs ...string) { r.Text = strings.NewReplacer(pairs...).Replace(r.Text) }
 
 // add writes an input file. Each row is "k,n,m,minute".
 func (r *rig) add(folder string, rows ...string) {
@@ -52,9 +44,8 @@ func (r *rig) add(folder string, rows ...string) {
 		fmt.Fprintf(&b, `{"k":%q,"n":%s,"m":%s,"s":{"x":%[2]s,"y":%[3]s},"at":"2026-01-01T00:%02[4]s:00Z"}`+"\n",
 			v[0], v[1], v[2], v[3])
 	}
-	r.files++
-	name, settled := fmt.Sprintf("%s/%s/%04d.jsonl", r.dir, folder, r.files), time.Now().Add(-time.Hour)
-	r.must(errors.Join(os.WriteFile(name, b.Bytes(), 0o644), os.Chtimes(name, settled, settled)))
+	settled := time.Now().Add(-time.Hour)
+	r.Check(os.Chtimes(r.PutNext(folder+"/%04d.jsonl", b.String()), settled, settled))
 }
 
 func (r *rig) start(o run.Options) (run.Result, error) {
@@ -66,10 +57,9 @@ func (r *rig) start(o run.Options) (run.Result, error) {
 
 func (r *rig) startWith(f func(context.Context, *sabot.Job, run.Options) (run.Result, error),
 	o run.Options) (run.Result, error) {
-	o.Bucket, o.Lanes, r.notices = r.dir+"/bucket", 3, ""
+	o.Bucket, o.Lanes, r.notices = r.Bucket(), 3, ""
 	o.Notice = func(text string) { r.notices += text + "\n" }
-	job := yamljob.Parse("job.yaml", []byte(strings.ReplaceAll(r.text, "DIR", r.dir)), nil, postgres.Connector())
-	return f(r.Context(), job, o)
+	return f(r.Context(), r.Job(), o)
 }
 
 func (r *rig) run(rows ...string) run.Result {
@@ -78,7 +68,7 @@ func (r *rig) run(rows ...string) run.Result {
 		r.add("in", rows...)
 	}
 	res, err := r.start(run.Options{})
-	r.must(err)
+	r.Check(err)
 	return res
 }
 
@@ -90,28 +80,22 @@ func (r *rig) runWithConsent(rows ...string) {
 		r.Fatalf("the edit has ended with %v, want a refusal", err)
 	}
 	_, err := r.start(run.Options{AllowStateLoss: true})
-	r.must(err)
+	r.Check(err)
 }
 
 func (r *rig) drain() {
 	r.Helper()
 	_, err := r.start(run.Options{Drain: true})
-	r.must(err)
-}
-
-func (r *rig) outputs(folder string) []string {
-	names, err := filepath.Glob(filepath.Join(r.dir, folder, "*.csv"))
-	r.must(err)
-	return names
+	r.Check(err)
 }
 
 // expect compares and deletes the published rows of a folder.
 func (r *rig) expect(folder, want string) {
 	r.Helper()
 	var got []string
-	for _, name := range r.outputs(folder) {
+	for _, name := range r.Published(folder) {
 		b, err := os.ReadFile(name)
-		r.must(errors.Join(err, os.Remove(name)))
+		r.Check(errors.Join(err, os.Remove(name)))
 		got = append(got, strings.Fields(strings.NewReplacer(",insert", "+", ",delete", "-").Replace(string(b)))[1:]...)
 	}
 	slices.Sort(got)

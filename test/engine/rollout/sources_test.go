@@ -7,21 +7,19 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/sabot-stream/sabot/connectors/postgres"
-	"github.com/sabot-stream/sabot/internal/testutil/yamljob"
+	"github.com/sabot-stream/sabot/internal/testutil/runtest"
 	"github.com/sabot-stream/sabot/run"
 )
 
 // parquet converts CSV to a Parquet file in the folder in.
 func (r *rig) parquet(csv string) {
-	dir := r.TempDir()
-	r.must(os.WriteFile(dir+"/rows.csv", []byte(csv), 0o644))
-	text := fmt.Sprintf("job: c\nsources: {in: {file: %s/rows.csv}}\nsinks: {out: {from: in, file: %[1]s/out}}", dir)
-	_, err := run.Run(r.Context(), yamljob.Parse("job.yaml", []byte(text), nil, postgres.Connector()), run.Options{Bucket: dir + "/bucket"})
-	r.must(err)
-	names, err := filepath.Glob(dir + "/out/*.parquet")
-	r.must(err)
-	r.must(os.Rename(names[0], r.dir+"/in/"+filepath.Base(names[0])))
+	w := &runtest.Workspace{T: r.T, Dir: r.TempDir(),
+		Text: "job: c\nsources: {in: {file: DIR/rows.csv}}\nsinks: {out: {from: in, file: DIR/out}}"}
+	w.Put("rows.csv", csv)
+	_, err := w.RunWith(run.Options{})
+	r.Check(err)
+	path := w.Published("out")[0]
+	r.Check(os.Rename(path, r.Dir+"/in/"+filepath.Base(path)))
 }
 
 func TestWatchedParquetGainsAndWidensColumns(t *testing.T) {
@@ -37,7 +35,7 @@ func TestWatchedParquetGainsAndWidensColumns(t *testing.T) {
 	}
 	r.edit("watch: 1s", "watch: 1s, columns: {n: float64, m: int64}")
 	_, err := r.start(run.Options{AllowStateLoss: true}) // the stored sum is an integer
-	r.must(err)
+	r.Check(err)
 	r.expect("out", "0.5,7+")
 	r.parquet("n\n1\n")
 	r.run()

@@ -48,10 +48,10 @@ func TestStateSurvivesChanges(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			r := newRig(t, job(c.operators, c.sink))
 			r.run("a,1,10,1", "a,2,20,2", "b,5,30,3")
-			for _, name := range r.outputs("out") {
-				r.must(os.Remove(name))
+			for _, name := range r.Published("out") {
+				r.Check(os.Remove(name))
 			}
-			first := r.text
+			first := r.Text
 			r.edit(c.edit...)
 			if name == "distinct gains a filter" { // the new aggregate lacks the earlier rows of its groups
 				r.runWithConsent(strings.Fields(c.rows)...)
@@ -59,10 +59,10 @@ func TestStateSurvivesChanges(t *testing.T) {
 				r.run(strings.Fields(c.rows)...)
 			}
 			r.expect("out", c.want)
-			r.text = first
+			r.Text = first
 			r.add("in", "a,1,1,40", "b,1,1,40")
 			_, err := r.start(run.Options{AllowStateLoss: true})
-			r.must(err)
+			r.Check(err)
 		})
 	}
 }
@@ -86,13 +86,13 @@ func TestStateThatCannotContinueNeedsTheFlag(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			r := newRig(t, job(c.operators, c.sink))
 			r.run("a,1,10,1")
-			for _, name := range r.outputs("out") {
-				r.must(os.Remove(name))
+			for _, name := range r.Published("out") {
+				r.Check(os.Remove(name))
 			}
 			stored := func() string {
-				manifest, errRead := os.ReadFile(r.dir + "/bucket/j/CURRENT")
-				packs, err := filepath.Glob(r.dir + "/bucket/j/packs/*")
-				r.must(errors.Join(errRead, err))
+				manifest, errRead := os.ReadFile(r.Dir + "/bucket/j/CURRENT")
+				packs, err := filepath.Glob(r.Dir + "/bucket/j/packs/*")
+				r.Check(errors.Join(errRead, err))
 				return fmt.Sprint(manifest, packs)
 			}
 			before := stored()
@@ -110,7 +110,7 @@ func TestStateThatCannotContinueNeedsTheFlag(t *testing.T) {
 				want = c.want
 			}
 			_, err = r.start(run.Options{AllowStateLoss: true})
-			r.must(err)
+			r.Check(err)
 			r.expect("out", want)
 		})
 	}

@@ -11,15 +11,11 @@ import (
 	"github.com/sabot-stream/sabot/internal/sql/session"
 	"github.com/sabot-stream/sabot/internal/testutil/runtest"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
-	"github.com/sabot-stream/sabot/objstore/file"
 	"github.com/sabot-stream/sabot/view"
 )
 
 // ttlJob is a job over the stream e, which it reads from a folder.
-type ttlJob struct {
-	*runtest.Workspace
-	files int
-}
+type ttlJob struct{ *runtest.Workspace }
 
 func newTTLJob(t *testing.T, statements string) *ttlJob {
 	j := &ttlJob{Workspace: runtest.NewWorkspace(t, "", nil)}
@@ -41,8 +37,7 @@ func (j *ttlJob) put(day int, rows ...string) {
 	for i, row := range rows {
 		text += time.Date(2026, 1, 1+day, 0, 0, i, 0, time.UTC).Format(time.DateTime) + "," + row + "\n"
 	}
-	j.files++
-	j.Put(fmt.Sprintf("e/%03d.csv", j.files), text)
+	j.PutNext("e/%03d.csv", text)
 }
 
 // play is put, followed by a run. It returns the output of that.
@@ -54,8 +49,7 @@ func (j *ttlJob) play(day int, rows ...string) string {
 
 func (j *ttlJob) wantRows(query string, want ...string) {
 	j.Helper()
-	bucket, err := file.Open(j.Bucket(), file.Options{})
-	j.Check(err)
+	bucket := j.Store()
 	var out strings.Builder
 	j.Check(session.Open(session.Options{Bucket: bucket}).Session().Run(j.Context(), "query", query, session.CSV(&out)))
 	if got := slices.Sorted(slices.Values(strings.Fields(out.String())[1:])); !slices.Equal(got, want) {
@@ -65,9 +59,7 @@ func (j *ttlJob) wantRows(query string, want ...string) {
 
 // stateBytes returns the stored size of each statement's state.
 func (j *ttlJob) stateBytes() map[string]int64 {
-	bucket, err := file.Open(j.Bucket(), file.Options{})
-	j.Check(err)
-	v, err := view.Open(j.Context(), bucket, "j")
+	v, err := view.Open(j.Context(), j.Store(), "j")
 	j.Check(err)
 	sizes := map[string]int64{}
 	for table, size := range checkpoint.TableSizes(v.Manifest()) {
