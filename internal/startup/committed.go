@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"iter"
-	"regexp"
 	"slices"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -25,25 +24,7 @@ func CommittedPlan(manifest *pb.Manifest) (*plan.Plan, error) {
 	if err := json.Unmarshal(manifest.Plan, &p); err != nil {
 		return nil, base.WithKind(base.Corrupt, fmt.Errorf("decode the plan of the last checkpoint: %w", err))
 	}
-	upgradeTwins(&p)
 	return &p, nil
-}
-
-// earlierTwin excludes the six digits of the hash in the name of a file's source.
-var earlierTwin = regexp.MustCompile(`^(.+)\.\d{1,5}$`)
-
-// upgradeTwins sets plan.SourceSpec.Table in a plan that was stored before that field existed.
-func upgradeTwins(p *plan.Plan) {
-	for _, n := range p.Nodes {
-		if n.Source == nil || n.Source.Table != "" {
-			continue
-		}
-		isGenerated := p.Connectors[n.Name].TableName != plan.TableName{} // by SQL
-		wasRenamed := p.Origins[n.Name].Written != ""
-		if m := earlierTwin.FindStringSubmatch(n.Name); m != nil && (isGenerated || wasRenamed) {
-			n.SetTable(m[1])
-		}
-	}
 }
 
 // CommittedSchemas returns the manifest's source schemas by source name.

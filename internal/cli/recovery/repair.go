@@ -70,14 +70,8 @@ func (c repairCommand) newest(ctx context.Context) (*pb.Manifest, error) {
 	return head.Manifest, err
 }
 
-// obsoleteKey is where earlier builds stored their one request. The job ignores that object.
-func (c repairCommand) obsoleteKey() string { return c.store.Paths.Prefix() + "REPAIR" }
-
 func (c repairCommand) withdraw(ctx context.Context) error {
 	if err := request.Owner.Withdraw(ctx, c.store, c.newest); err != nil {
-		return err
-	}
-	if err := c.store.Bucket.Delete(ctx, c.obsoleteKey()); err != nil {
 		return err
 	}
 	fmt.Fprintf(c.user.Out, "Job %q has no pending repair any more.\n", c.store.Paths.Job())
@@ -89,10 +83,6 @@ func (c repairCommand) show(ctx context.Context, manifest *pb.Manifest) error {
 	all, err := request.Owner.Read(ctx, c.store)
 	if err != nil {
 		return err
-	}
-	if _, _, err := c.store.Bucket.Stat(ctx, c.obsoleteKey()); err == nil {
-		fmt.Fprintf(out, "The job ignores the request in %s, which an earlier version has stored. Delete it with "+
-			"sabot repair --cancel, and repeat the request if you still need it.\n", c.obsoleteKey())
 	}
 	pending := slices.DeleteFunc(request.Owner.Pending(all, manifest), request.Request.IsEmpty)
 	outcomes := request.Owner.Outcomes(manifest)
