@@ -123,7 +123,8 @@ func (r *recorder) failureOf(ctx context.Context, err error) *pb.Incident {
 		err = fmt.Errorf("%w\nbucket: %s", err, cause)
 	}
 	failure := newFailure(err, started, r.host.Clock.Now())
-	if r.flags.Invocation && base.KindOf(err) == base.Invalid {
+	takesNoActions := r.flags.Invocation || r.flags.Cluster
+	if takesNoActions && base.KindOf(err) == base.Invalid {
 		failure.Remedy += " If the error asks for --resnapshot or --fresh, request that with sabot repair."
 	}
 	return failure
