@@ -217,10 +217,10 @@ func (l *leader) lookForRequests(ctx context.Context, manifest *pb.Manifest, _ b
 }
 
 // requestInterval returns how often a job looks for the requests of senders that cannot wake it
-// with a sync. An idle job must cost almost nothing, so it rarely looks unless it polls a catalog
-// anyway.
+// with a sync. One read a minute costs two cents a month on S3. A job that polls a catalog looks at
+// least as often as it polls.
 func requestInterval(p *plan.Plan) time.Duration {
-	every := time.Hour
+	every := time.Minute
 	for _, n := range p.Nodes {
 		if d := startup.DiscovererOf(n); d != nil && n.IsCatalog() {
 			every = min(every, d.Capabilities().DiscoverEvery)

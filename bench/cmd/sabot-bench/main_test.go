@@ -136,7 +136,7 @@ func TestBenchCluster(t *testing.T) {
 			t.Errorf("unexpected figure %s", name)
 		}
 	}
-	// A folder needs no lease, so an idle job sends no requests.
+	// A folder needs no lease, so an idle job sends no requests in so short a time.
 	for _, op := range []string{"put", "put_if", "get", "delete", "list"} {
 		if n := got["requests_idle_"+op].Value; n != 0 {
 			t.Errorf("an idle job sends %v %s requests per hour, want none", n, op)

@@ -149,7 +149,7 @@ func (c repairCommand) report(ctx context.Context, r request.Request) error {
 	switch {
 	case err != nil:
 		fmt.Fprintf(c.user.Out, "The request is pending: %v\nThe job carries it out at its next start or "+
-			"invocation, or within an hour if it is running.\n", err)
+			"invocation, or within a minute if it is running.\n", err)
 	case outcome.Refusal != "":
 		return base.WithKind(base.Invalid, fmt.Errorf("the job has refused the request, and continues without it: %s",
 			outcome.Refusal))

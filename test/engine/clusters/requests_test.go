@@ -18,7 +18,7 @@ import (
 	"github.com/sabot-stream/sabot/objstore/mem"
 )
 
-// While no rows arrive, a job sends no requests to its bucket, however many workers it has.
+// While no rows arrive, checkpoints cause no requests to the bucket, however many workers there are.
 func TestIdleClusterSendsNoRequests(t *testing.T) { synctest.Test(t, testIdleClusterSendsNoRequests) }
 
 func testIdleClusterSendsNoRequests(t *testing.T) {

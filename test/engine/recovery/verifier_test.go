@@ -138,11 +138,11 @@ func TestIdleJobVerifiesItsObjectsHourly(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		j := newVerifiedJob(t, 1000*time.Hour)
 		j.start()
-		time.Sleep(time.Minute)
+		time.Sleep(90 * time.Second) // between two reads of REQUESTS
 		from := len(j.bucket.Calls())
 		time.Sleep(time.Hour)
-		if lists, all := j.requests(from); lists != 1 || all != 2 {
-			t.Errorf("got the requests %v, want one listing and one read of REQUESTS", j.bucket.Calls()[from:])
+		if lists, all := j.requests(from); lists != 1 || all != 1+60 {
+			t.Errorf("got the requests %v, want one listing and 60 reads of REQUESTS", j.bucket.Calls()[from:])
 		}
 		j.loseCopy()
 		time.Sleep(time.Hour)
