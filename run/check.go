@@ -286,7 +286,7 @@ func (c *checker) connect(ctx context.Context, n *plan.Node) error {
 	}
 	req.Known = startup.KnownInput(ctx, c.env, c.intent, c.old, c.plan, n)
 	req.Starting, req.SkipLost = true, n.Source.SkipLost
-	req.Source = n.Name
+	req.Source = n.TableName()
 	source := n.Impl.(connectors.Source)
 	schema, splits, err := source.Describe(ctx, req)
 	if errors.Is(err, connectors.ErrNoInput) && startup.DiscovererOf(n) != nil {
@@ -360,7 +360,7 @@ func (c *checker) read(ctx context.Context, n *plan.Node, in preflight.Input, co
 	all := arrow.NewSchema(slices.DeleteFunc(in.Schema.Fields(), unsupported), nil)
 	wait := min(checkWait, c.report.Timeout/2)
 	env := c.env.ForConnectors("")
-	env.Source = n.Name
+	env.Source = n.TableName()
 	s, err := in.Read(ctx, env, cmp.Or(columns, all), checkRecords, wait)
 	for _, err := range s.SetAside {
 		dryrun.Problem(ctx, fmt.Errorf("%w; repair or delete the file", err))

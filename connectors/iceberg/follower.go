@@ -29,6 +29,7 @@ import (
 type follower struct {
 	source  Source
 	req     connectors.CapturedTable
+	name    string // by which the user knows the source
 	maxRows int
 	pace    connectors.Pace
 	log     *slog.Logger
@@ -67,6 +68,7 @@ func newFollower(req connectors.LogRequest, t connectors.CapturedTable, at logPo
 	return &follower{
 		source:  t.Source.(interface{ settings() Source }).settings(),
 		req:     t,
+		name:    cmp.Or(req.Source, t.Name),
 		maxRows: req.MaxRows,
 		pace:    req.Pace,
 		log:     cmp.Or(req.Log, slog.New(slog.DiscardHandler)).With("source", t.Name),
@@ -182,7 +184,7 @@ func (f *follower) recoverFromMissingFile(ctx context.Context, missing error) er
 		f.readAgain()
 	default:
 		return invalidf("%w: restore the file, or remove it from the table with another engine and start the job "+
-			"with --resnapshot %s", missing, f.req.Name)
+			"with --resnapshot %s", missing, f.name)
 	}
 	return nil
 }

@@ -218,7 +218,7 @@ func knownWithArchive(ctx context.Context, store *checkpoint.Store, manifest *pb
 // request returns the request that describes a source. known may be nil.
 func (d *inputDescriber) request(n *plan.Node, known *connectors.Known) connectors.DescribeRequest {
 	d.req.Starting, d.req.SkipLost, d.req.Warn = true, n.Source.SkipLost, d.env.warnOf(n.TableName())
-	d.req.Source = n.Name
+	d.req.Source = n.TableName()
 	req := d.req
 	req.Known = known
 	if len(twinsOf(d.plan, n)) > 1 || slices.ContainsFunc(d.standIns, n.IsTwinOf) {
@@ -279,7 +279,7 @@ func (d *inputDescriber) tables(ctx context.Context, in *Input) (errs []error) {
 		}
 		known := knownTable(d.was, n)
 		req.Warn = d.env.warnOf(n.TableName())
-		d.req.Source = n.Name
+		req.Source = n.TableName()
 		columns, version, err := n.Impl.(connectors.Table).Describe(ctx, req)
 		if base.KindOf(err) == base.Retry && known != nil {
 			d.env.Notice(fmt.Sprintf("The table of %q cannot be reached yet: %v", n.TableName(), err))

@@ -28,6 +28,7 @@ import (
 type normalize struct {
 	operator.Forward
 	spec     *plan.NormalizeSpec
+	table    string // for messages
 	keys     *objstate.Keys
 	columns  []arrow.Field // of the table
 	fieldOf  []int         // by column: its field in rows
@@ -69,6 +70,7 @@ func newNormalize(n *operator.Node, lane operator.Lane) (*normalize, error) {
 	own := normalizedColumns(n.Spec)
 	x := &normalize{
 		spec:    n.Spec.Normalization(),
+		table:   lane.Table,
 		keys:    lane.Store.Keys(),
 		columns: tableColumns(n),
 		fieldOf: layout.fieldOf,
@@ -137,7 +139,7 @@ func (x *normalize) apply(slot uint32, b *batch.Batch, row int32, op string, out
 		err = base.WithKind(base.Invalid,
 			fmt.Errorf("source %q has several rows with the same key: remove the key "+
 				"from the source, or remove the duplicates from its table; then start the job with --resnapshot %s",
-				x.spec.Source, x.spec.Source))
+				x.table, x.table))
 	case op == connectors.OpUpdate && len(gaps.Omitted) > 0:
 		err = x.patch(slot, b, row, time, gaps, out)
 	default:
@@ -239,7 +241,7 @@ func (x *normalize) patch(slot uint32, b *batch.Batch, row int32, time int64, ga
 	if *x.copies(slot) == 0 {
 		invalid = append(invalid, connectors.Invalid{Columns: omitted, Reason: "the update omits an unchanged large " +
 			"value, and the previous version of the row is missing: write the value again, or take a new snapshot " +
-			"with --resnapshot " + x.spec.Source})
+			"with --resnapshot " + x.table})
 	}
 	// An omitted value that was invalid still is.
 	for _, was := range invalidAt(x.invalid(), slot).first() {

@@ -38,6 +38,8 @@ type Lane struct {
 	Tally func(added, removed int64)
 	// Filter is the runtime filter of the operator downstream. It is nil unless MaterializeLate is enabled.
 	Filter RuntimeFilter
+	// Table gives a normalize operator the name by which the user knows its source.
+	Table string
 	// Truncations gives a normalize operator the committed truncations of its source.
 	Truncations connectors.Truncations
 	// Unreplayed gives a backfill the ascending ranges of the lane that it has yet to replay.

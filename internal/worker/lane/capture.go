@@ -53,6 +53,7 @@ func (l *sourceLane) openLogs() error {
 			tables = append(tables, s.capturedTable())
 		}
 		req := connectors.LogRequest{Env: l.request.Env, Tables: tables}
+		req.Source = c.onlyTable()
 		req.MaxRows, req.Pace = pacerOf(c.splits).limits(l.request.MaxRows)
 		var err error
 		if c.reader, err = tables[0].Source.OpenLog(req); err != nil {
@@ -144,6 +145,17 @@ func (s *activeSplit) markChanges(chunk *connectors.Chunk, now time.Time) {
 // opOf returns the kind of change of a row of a captured table.
 func opOf(columns []arrow.Array, row int) string {
 	return columns[len(columns)-1].(*array.String).Value(row)
+}
+
+// onlyTable returns the table that all sources of the log read, or "" if there are several.
+func (c *changeLog) onlyTable() string {
+	table := c.splits[0].in.table
+	for _, s := range c.splits {
+		if s.in.table != table {
+			return ""
+		}
+	}
+	return table
 }
 
 // advise adds the remedy to an error of the reader, and says which sources it concerns.
@@ -255,6 +267,14 @@ func (l *sourceLane) stall(c *changeLog) {
 	if !l.progress.replan.Swap(true) {
 		l.progress.notify()
 	}
+}
+
+// normalizedTable returns the name of the table that a node normalizes, or "".
+func normalizedTable(manifest *pb.Manifest, n *plan.Node) string {
+	if n.Normalization() == nil {
+		return ""
+	}
+	return checkpoint.TableReadBy(manifest, n.Normalization().Source)
 }
 
 // truncationsOf returns the committed truncations that concern a node.

@@ -157,6 +157,7 @@ func (b *builder) target(ctx context.Context, n *planner.Node, l *lane, to map[i
 		Now:         now,
 		Closed:      b.closed[spec.Name],
 		Latest:      b.latest,
+		Table:       normalizedTable(b.manifest, spec),
 		Truncations: truncationsOf(b.manifest, spec),
 		Unreplayed:  unreplayed,
 		// A preview has no result table in which to keep them.
