@@ -350,6 +350,8 @@ func TestChangesOnlyStopsAtAPartitionThatIsWrittenAtOnce(t *testing.T) {
 
 	s.Exec("truncate result", fmt.Sprintf(create, 30)+"; insert into accounts values (30, 'c', 2)")
 	s.stops("created and written in one transaction", "--resnapshot accounts")
+	// The job delivers the row long before it reaches the end of the log, where the consent ends.
+	s.Exec("create table other as select generate_series(1, 200000)")
 	s.expect("values (30, 2, 'insert')", "accounts")
 
 	s.Exec(fmt.Sprintf(create, 40) + "; insert into accounts values (40, 'c', 3)")

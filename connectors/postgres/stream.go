@@ -367,7 +367,10 @@ func (s *logStream) advance(ctx context.Context, at lsn) error {
 		}
 		s.stepped = s.stepped[:0]
 	}
-	if at >= s.verified {
+	// The end of a resnapshot is delivered even without rows. Otherwise, a short run would commit a
+	// position that still accepts losses, and the next run would accept new ones.
+	endsResync := at >= s.verified && len(s.resyncing) > 0
+	if endsResync {
 		for _, t := range s.resyncing {
 			t.at.Resync = false
 		}
@@ -384,7 +387,8 @@ func (s *logStream) advance(ctx context.Context, at lsn) error {
 	// Chunks end between transactions where they can, because only there can a checkpoint follow.
 	completesTransaction := s.partial && !s.inTransaction()
 	halfFull := 2*s.rows >= s.pace.Limit(s.maxRows)
-	if completesTransaction || (s.due && s.rows > 0) || halfFull {
+	hasLingered := s.due && s.rows > 0
+	if completesTransaction || endsResync || hasLingered || halfFull {
 		s.due = false
 		return s.flush(ctx)
 	}
