@@ -18,6 +18,7 @@
 package hermetic
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -50,15 +51,22 @@ func init() {
 	if !slices.Contains(os.Args, "-test.paniconexit0") {
 		return
 	}
-	// Most tests have a heap of a few MB, which the default would collect many times a second. The full tier
-	// measures memory, so it keeps the default.
-	if tier := os.Getenv("SABOT_TIER"); tier == "unit" || tier == "integration" {
-		debug.SetGCPercent(400)
-	}
-	if err := isolate(); err != nil {
+	if err := errors.Join(isolate(), economize()); err != nil {
 		fmt.Fprintln(os.Stderr, "isolate the tests from the environment:", err)
 		os.Exit(1)
 	}
+}
+
+// economize saves CPU time in the lower tiers. The full tier measures memory, so it keeps the defaults.
+func economize() error {
+	if tier := os.Getenv("SABOT_TIER"); tier != "unit" && tier != "integration" {
+		return nil
+	}
+	// Most tests and their programs have a heap of a few MB, which the default would collect many
+	// times a second.
+	debug.SetGCPercent(400)
+	// By default, pgx connects twice to a server without TLS, and each connection forks the server.
+	return errors.Join(os.Setenv("GOGC", "400"), os.Setenv("PGSSLMODE", "disable"))
 }
 
 func isolate() error {

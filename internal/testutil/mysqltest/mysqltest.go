@@ -35,8 +35,7 @@ type Server struct {
 	databases atomic.Int64
 }
 
-// Shared starts the servers of a package's tests, whose slow initialization it shares.
-// TestMain must stop it.
+// Shared starts the servers of a package's tests. TestMain must stop it.
 type Shared struct {
 	MariaDB bool
 
@@ -82,28 +81,46 @@ func (s *Shared) Stop() {
 func (s *Shared) template(t testing.TB) string {
 	t.Helper()
 	tier.Integration(t)
-	s.initialize.Do(func() {
-		if s.dir, s.err = os.MkdirTemp("", "sabot-mysql-"); s.err != nil {
-			return
-		}
-		m := &Server{MariaDB: s.MariaDB, dir: s.dir}
-		program, flags := m.program(), []string{"--initialize-insecure", "--skip-log-bin"}
-		if program == "" {
-			s.err = errors.New("the server is not installed: run make mysql mariadb, or set SABOT_MYSQL and " +
-				"SABOT_MARIADB to their programs")
-			return
-		}
-		if s.MariaDB {
-			program = filepath.Join(filepath.Dir(program), "../bin/mariadb-install-db")
-			flags = []string{"--auth-root-authentication-method=normal", "--skip-test-db"}
-		}
-		if out, err := exec.Command(program, append(m.flags(), flags...)...).CombinedOutput(); err != nil {
-			s.err = fmt.Errorf("%s: %w: %s", program, err, out)
-		}
-		_ = os.Remove(filepath.Join(m.data(), "auto.cnf")) // MySQL then gives each copy its own UUID
-	})
+	s.initialize.Do(func() { s.dir, s.err = os.MkdirTemp("", "sabot-mysql-") })
 	must(t, s.err)
-	return filepath.Join(s.dir, "data")
+	get := mySQLTemplate
+	if s.MariaDB {
+		get = mariaDBTemplate
+	}
+	template, err := get()
+	must(t, err)
+	return template
+}
+
+// A test binary initializes each kind of server only once, because that takes ten seconds.
+var (
+	mySQLTemplate   = sync.OnceValues(new(Server).createTemplate)
+	mariaDBTemplate = sync.OnceValues((&Server{MariaDB: true}).createTemplate)
+)
+
+// createTemplate initializes a folder next to the test binary, so that the go command removes it.
+func (m *Server) createTemplate() (string, error) {
+	program, flags := m.program(), []string{"--initialize-insecure", "--skip-log-bin"}
+	if program == "" {
+		return "", errors.New("the server is not installed: run make mysql mariadb, or set SABOT_MYSQL and " +
+			"SABOT_MARIADB to their programs")
+	}
+	if m.MariaDB {
+		program = filepath.Join(filepath.Dir(program), "../bin/mariadb-install-db")
+		flags = []string{"--auth-root-authentication-method=normal", "--skip-test-db"}
+	}
+	self, err := os.Executable()
+	if err != nil {
+		return "", err
+	}
+	if m.dir, err = os.MkdirTemp(filepath.Dir(self), "mysql-"); err != nil {
+		return "", err
+	}
+	if out, err := exec.Command(program, append(m.flags(), flags...)...).CombinedOutput(); err != nil {
+		return "", fmt.Errorf("%s: %w: %s", program, err, out)
+	}
+	_ = os.Remove(filepath.Join(m.data(), "auto.cnf")) // MySQL then gives each copy its own UUID
+	return m.data(), nil
 }
 
 func (s *Shared) newServer(template string, flags ...string) (m *Server, err error) {

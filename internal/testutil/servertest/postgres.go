@@ -49,10 +49,11 @@ func postgresPrograms() string {
 	return filepath.Dir(found[len(found)-1])
 }
 
-// StartPostgres runs an empty server until the test ends.
+// StartPostgres runs an empty server until the test ends. All such servers have the same system
+// identifier, which differs from that of each [SharedPostgres].
 func StartPostgres(t testing.TB) *Postgres {
 	t.Helper()
-	var s SharedPostgres
+	s := SharedPostgres{isCopy: true}
 	t.Cleanup(s.Stop)
 	return s.Get(t)
 }
@@ -60,7 +61,7 @@ func StartPostgres(t testing.TB) *Postgres {
 // StartLatestPostgres is like StartPostgres for the newest supported version.
 func StartLatestPostgres(t testing.TB) *Postgres {
 	t.Helper()
-	s := SharedPostgres{Latest: true}
+	s := SharedPostgres{Latest: true, isCopy: true}
 	t.Cleanup(s.Stop)
 	return s.Get(t)
 }
@@ -72,6 +73,7 @@ type SharedPostgres struct {
 	// SABOT_POSTGRES names, or that the system has installed.
 	Latest bool
 
+	isCopy bool
 	once   sync.Once
 	server *Postgres
 	err    error
@@ -81,7 +83,7 @@ type SharedPostgres struct {
 func (s *SharedPostgres) Get(t testing.TB) *Postgres {
 	t.Helper()
 	tier.Integration(t)
-	s.once.Do(func() { s.server, s.err = newPostgres(s.Latest) })
+	s.once.Do(func() { s.server, s.err = s.start() })
 	if s.err != nil {
 		t.Fatal(s.err)
 	}
@@ -99,12 +101,12 @@ func (s *SharedPostgres) Stop() {
 // errMissing reports that the server is not installed.
 var errMissing = errors.New("the server is not installed")
 
-func newPostgres(latest bool) (*Postgres, error) {
+func (s *SharedPostgres) start() (*Postgres, error) {
 	p := &Postgres{programs: postgresPrograms()}
-	if latest {
+	if s.Latest {
 		p.programs = tier.Find("SABOT_POSTGRES18", "conda/postgres18/bin")
 	}
-	if p.programs == "" && latest {
+	if p.programs == "" && s.Latest {
 		return nil, fmt.Errorf("%w: run make postgres18, or set SABOT_POSTGRES18 to the folder of initdb", errMissing)
 	}
 	if p.programs == "" {
@@ -119,7 +121,11 @@ func newPostgres(latest bool) (*Postgres, error) {
 	if p.dir, err = os.MkdirTemp("", "sabot-postgres-"); err != nil {
 		return nil, err
 	}
-	if err = p.initialize(); err == nil {
+	create := p.initdb
+	if s.isCopy {
+		create = p.copyTemplate
+	}
+	if err = p.initialize(create); err == nil {
 		err = p.Resume()
 	}
 	if err != nil {
@@ -129,8 +135,9 @@ func newPostgres(latest bool) (*Postgres, error) {
 	return p, nil
 }
 
-// initialize runs initdb. Postgres refuses to run as root, so root switches to another user.
-func (p *Postgres) initialize() error {
+// initialize creates and configures the data. Postgres refuses to run as root, so root switches to
+// another user.
+func (p *Postgres) initialize(create func() error) error {
 	if os.Getuid() == 0 {
 		u, err := user.Lookup("postgres")
 		if err != nil {
@@ -152,9 +159,8 @@ func (p *Postgres) initialize() error {
 			return err
 		}
 	}
-	cmd := p.command("initdb", "-D", p.data(), "-A", "trust", "-U", "postgres", "--no-sync", "--locale=C", "-E", "UTF8")
-	if out, err := cmd.CombinedOutput(); err != nil {
-		return fmt.Errorf("initdb: %w: %s", err, out)
+	if err := create(); err != nil {
+		return err
 	}
 	settings := map[string]string{
 		"listen_addresses":        "'127.0.0.1'",
@@ -165,6 +171,11 @@ func (p *Postgres) initialize() error {
 		"max_replication_slots":   "32",
 		"fsync":                   "off", // the machine does not crash, only the server
 		"shared_buffers":          "'16MB'",
+		"full_page_writes":        "off",
+		// With hundreds of databases, the default starts ten workers a second.
+		"autovacuum_naptime": "'1h'",
+		// Otherwise, most connections would load one of these.
+		"shared_preload_libraries": "'plpgsql, pgoutput'",
 	}
 	var text strings.Builder
 	for name, value := range settings {
@@ -197,6 +208,9 @@ func (p *Postgres) command(program string, args ...string) *exec.Cmd {
 // Resume restarts the server with its existing data and waits until it is ready.
 func (p *Postgres) Resume() error {
 	p.server = p.command("postgres", "-D", p.data())
+	// Tests open thousands of connections. Their processes inherit the resolved symbols, and keep
+	// the memory that they free instead of faulting it in again.
+	p.server.Env = append(os.Environ(), "LD_BIND_NOW=1", "MALLOC_TOP_PAD_=4194304", "MALLOC_TRIM_THRESHOLD_=67108864")
 	log, err := os.OpenFile(filepath.Join(p.dir, "log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
 		return err
@@ -254,7 +268,11 @@ func (p *Postgres) Database(t testing.TB) *Database {
 	d := &Database{t: t, Name: fmt.Sprintf("test%d", p.databases.Add(1))}
 	d.URL = p.URL(d.Name)
 	admin := &Database{t: t, URL: p.URL("postgres")}
-	admin.Exec("create database " + d.Name)
+	create := "create database " + d.Name
+	if admin.Int("select current_setting('server_version_num')::int") >= 15_00_00 {
+		create += " strategy file_copy" // the default logs 7 MB, which every slot must then read
+	}
+	admin.Exec(create)
 	admin.close()
 	t.Cleanup(d.close)
 	return d

@@ -76,9 +76,7 @@ func (p *Postgres) Backup(t testing.TB) *Postgres {
 	t.Helper()
 	backup := p.sibling(t)
 	p.Stop()
-	if out, err := exec.Command("cp", "-a", p.data(), backup.data()).CombinedOutput(); err != nil {
-		t.Fatalf("copy the server's files: %v: %s", err, out)
-	}
+	must(t, copyData(p.data(), backup.data()))
 	must(t, p.Resume())
 	return backup
 }
