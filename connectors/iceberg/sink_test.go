@@ -110,10 +110,7 @@ func randomChanges(r *rand.Rand, model map[string]string) (rows []string) {
 func TestMaintenanceBoundsFiles(t *testing.T) {
 	tier.Integration(t)
 	t.Parallel()
-	commits := 120
-	if tier.IsFull() {
-		commits = 1000
-	}
+	commits := tier.Scale(120, 1000)
 	schema := schemaOf(t, "k int64; v int64")
 	for _, key := range [][]string{nil, {"k"}} {
 		s := ready(t, &Sink{Key: key, KeepSnapshots: time.Nanosecond}, schema)

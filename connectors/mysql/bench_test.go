@@ -128,10 +128,7 @@ func decode(b *testing.B, server *mysqltest.Server, after string, updates int) {
 // small.
 func TestManyTables(t *testing.T) {
 	onBoth(t, func(t *testing.T, db *session) {
-		tables := 60
-		if tier.IsFull() {
-			tables = 1000
-		}
+		tables := tier.Scale(60, 1000)
 		for i := range tables {
 			columns := ""
 			for c := range 11 {

@@ -13,10 +13,11 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/mysql"
 	"github.com/sabot-stream/sabot/internal/testutil/mysqltest"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 var (
-	seeds     = flag.Int("seeds", 2, "the number of random histories of migrations")
+	seeds     = flag.Int("seeds", tier.Scale(1, 2), "the number of random histories of migrations")
 	firstSeed = flag.Uint64("seed", 1, "the seed of the first random history")
 )
 

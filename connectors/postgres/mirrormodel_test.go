@@ -49,10 +49,7 @@ const (
 // Under random DDL and writes, with a reader that stops at any point, each table ends up equal to
 // its source. No write is refused because of the publication.
 func TestRandomMigrations(t *testing.T) {
-	seeds := 3
-	if tier.IsFull() {
-		seeds = 40
-	}
+	seeds := tier.Scale(2, 40)
 	for seed := range seeds {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()

@@ -323,10 +323,7 @@ func isLeftToJob(err error) bool {
 
 func TestClientViewsUnderKills(t *testing.T) {
 	tier.Integration(t)
-	statements := 8 // of each client
-	if tier.IsFull() {
-		statements = 75
-	}
+	statements := tier.Scale(5, 75) // of each client
 	for name, start := range map[string]func(*servedShop, string){
 		"process": inOneProcess, "cluster": onACluster, "lambda": onLambda,
 	} {

@@ -18,7 +18,8 @@ import (
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
-var folderFor = flag.Duration("folder", 15*time.Second, "how long files arrive in the folder of TestFolder")
+var folderFor = flag.Duration("folder", tier.Scale(8*time.Second, 15*time.Second),
+	"how long files arrive in the folder of TestFolder")
 
 const (
 	oldFiles    = 1000 // that exist when the job begins

@@ -31,10 +31,7 @@ func TestResumesAfterKill(t *testing.T) { resumeAfterKills(t, "flights", 2) }
 
 func TestResumesAfterManyKills(t *testing.T) {
 	tier.Integration(t)
-	kills := 8
-	if tier.IsFull() {
-		kills = 20
-	}
+	kills := tier.Scale(8, 20)
 	for _, example := range examples {
 		t.Run(example, func(t *testing.T) { resumeAfterKills(t, example, kills) })
 	}

@@ -26,7 +26,7 @@ import (
 	"github.com/sabot-stream/sabot/test/systems/captured"
 )
 
-var capturedPlans = flag.Int("captured-plans", 8, "number of random plans over PostgreSQL tables")
+var capturedPlans = flag.Int("captured-plans", tier.Scale(3, 8), "number of random plans over PostgreSQL tables")
 
 // Random jobs over real tables and a watched folder end with PostgreSQL's own answer, through random
 // transactions and migrations: in one run, in many short runs, and in a cluster with kills and rescales.

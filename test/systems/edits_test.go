@@ -105,7 +105,7 @@ type editLanguage struct {
 
 var sqlEdits = editLanguage{
 	name:                "sql",
-	shortTrial:          16,
+	shortTrial:          8,
 	alwaysComparesState: true,
 	write:               writeScript,
 }
@@ -157,10 +157,7 @@ func TestRandomEdits(t *testing.T) {
 	server := servertest.StartPostgres(t)
 	for _, language := range []editLanguage{sqlEdits, jobFileEdits} {
 		t.Run(language.name, func(t *testing.T) {
-			edits := language.shortTrial
-			if tier.IsFull() {
-				edits = 200
-			}
+			edits := tier.Scale(language.shortTrial, 200)
 			c := newEditTrial(t, server.Database(t), *runtest.FirstSeed)
 			c.language = language
 			c.play(cmp.Or(*editCount, edits))

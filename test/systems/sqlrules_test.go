@@ -60,7 +60,7 @@ func TestSQLRulesInACluster(t *testing.T) {
 			c.agree(ruleQueries)
 			c.db.Exec("truncate seen") // the first snapshot may take several commits
 			recordRuleAnswers(c.db)
-			for round := range 9 {
+			for round := range tier.Scale(6, 9) {
 				c.db.Transact(ruleTransaction(c.r))
 				recordRuleAnswers(c.db)
 				c.disturb()

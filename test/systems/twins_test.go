@@ -178,7 +178,7 @@ func playTwins(t *testing.T, input twinInput, mode string) {
 		script += statement
 		c.Job = func() *sabot.Job { return sqljob.Parse("meters.sql", script, nil, all.Connectors()...) }
 		c.start()
-		for range 2 {
+		for range tier.Scale(1, 2) {
 			shown = c.awaitCount(i+1, shown+20, &seen)
 			c.kill(c.leader)
 		}

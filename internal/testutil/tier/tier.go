@@ -69,6 +69,15 @@ func Pick[T any](short, long T) T {
 	return long
 }
 
+// Scale returns full in the full tier, and usual in the others. It chooses the number of seeds or
+// rounds of a random test.
+func Scale[T any](usual, full T) T {
+	if IsFull() {
+		return full
+	}
+	return usual
+}
+
 // IsFull reports whether the full tier is selected. A test of a lower tier uses it to try more seeds,
 // or to add an assertion about elapsed time.
 func IsFull() bool { return selected() == full }

@@ -18,10 +18,7 @@ var everySeed = flag.Bool("limits", false, "run every kind of state with every m
 // coordinators die and partitions change, at random times.
 func TestStateLargerThanMemory(t *testing.T) {
 	tier.Integration(t)
-	rows := runtest.MeterRows / 2
-	if tier.IsFull() {
-		rows = runtest.MeterRows
-	}
+	rows := tier.Scale(runtest.MeterRows/2, runtest.MeterRows)
 	for i, kind := range operators.StatefulKinds() {
 		for _, sample := range kindtest.Of(t, kind) {
 			seeds := []uint64{uint64(i % 3)} // each kind with another limit

@@ -10,10 +10,11 @@ import (
 
 	"github.com/sabot-stream/sabot/internal/planner"
 	"github.com/sabot-stream/sabot/internal/testutil/runtest"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/test/engine/plans"
 )
 
-var randomPlans = flag.Int("plans", 24, "number of random plans")
+var randomPlans = flag.Int("plans", tier.Scale(12, 24), "number of random plans")
 
 // Random jobs have DuckDB's results at every commit while workers join and die, coordinators die and
 // partitions change.

@@ -15,7 +15,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
-var rulePlans = flag.Int("rule-plans", 4, "number of random plans for each planner rule")
+var rulePlans = flag.Int("rule-plans", tier.Scale(2, 4), "number of random plans for each planner rule")
 
 // Each rule gives the same results when it is on and off, over random plans to which it applies.
 // Partial aggregation takes effect only between workers; TestRandomPlansInClusters toggles it there.

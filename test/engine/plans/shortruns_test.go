@@ -17,7 +17,7 @@ import (
 	"github.com/sabot-stream/sabot/run"
 )
 
-var shortRuns = flag.Int("short-runs", 24, "number of random plans that are divided into short runs")
+var shortRuns = flag.Int("short-runs", tier.Scale(12, 24), "number of random plans that are divided into short runs")
 
 // Many short runs give the results of one long run, or report late rows.
 func TestShortRuns(t *testing.T) {

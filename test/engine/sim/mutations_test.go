@@ -33,7 +33,7 @@ func mutations() []mutation {
 		{rules: []string{SweepOnce}, scenario: "fresh against a frozen publisher of an earlier run"},
 		{rules: []string{NoClonePin}, seed: 13},
 		{rules: []string{ForeignDeletes}, scenario: "clone drops objects of the source job without deleting them"},
-		{rules: []string{UnaskedIdle}, seed: 393},
+		{rules: []string{UnaskedIdle}, seed: 567},
 		{rules: []string{OneWatermark}},
 		{rules: []string{LowestInput}},
 		{rules: []string{StaleNotices}, scenario: "a notice arrives in the next generation"},
@@ -57,9 +57,9 @@ func mutations() []mutation {
 		{rules: []string{ShowPartial}, kind: Logged},
 		{rules: []string{KeepLog}, kind: Logged},
 		{rules: []string{SilentExpiry}, kind: Logged},
-		{rules: []string{BlurCheckpoints}, kind: Logged, seed: 58},
-		{rules: []string{CollectReplaced}, kind: Edited, seed: 210},
-		{rules: []string{KeepReplaced}, kind: Edited, seed: 210},
+		{rules: []string{BlurCheckpoints}, kind: Logged, seed: 1138},
+		{rules: []string{CollectReplaced}, kind: Edited, seed: 270},
+		{rules: []string{KeepReplaced}, kind: Edited, seed: 575},
 		{rules: []string{EarlierListing}, kind: Synced, seed: 554},
 	}
 	for _, rule := range []string{

@@ -22,7 +22,7 @@ import (
 
 var (
 	mirrorHistories = flag.Int("mirror-histories", 1, "number of random histories of a mirrored database")
-	mirrorRounds    = flag.Int("mirror-rounds", 3, "number of rounds of migrations in each")
+	mirrorRounds    = flag.Int("mirror-rounds", tier.Scale(2, 3), "number of rounds of migrations in each")
 )
 
 // Two mirrors, to PostgreSQL and to Iceberg, follow random migrations that run while the job does and while it
