@@ -48,8 +48,8 @@ func (a Attempt) withRepairs(in Intent, last *pb.Manifest) Intent {
 			if a.isLaterTerm {
 				continue // It answers for a new script, which only a new process can bring.
 			}
-			if a.Own.StartOver {
-				continue // Its sender has not confirmed the loss of the whole run.
+			if a.Own.StartOver || len(a.Own.Resnapshot)+len(a.Own.Rebuild) > 0 {
+				continue // Its sender has not accepted the losses of the action on the command line.
 			}
 			in.AllowStateLoss = in.AllowStateLoss || r.AllowStateLoss
 		case !in.IsRepair():

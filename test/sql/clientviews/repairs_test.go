@@ -267,6 +267,10 @@ func TestConsentForAScriptCoversNoRepair(t *testing.T) {
 	tier.Integration(t)
 	s := newShopWithExpiredClick(t)
 	s.repair(request.Request{AllowStateLoss: true}, "pending")
+	refusal := s.runOnce(func(o *run.Options) { o.Rebuild = []string{"n"} })
+	if !strings.Contains(fmt.Sprint(refusal), "--allow-state-loss") {
+		t.Errorf("got %v, want a refusal of the action on the command line", refusal)
+	}
 	s.repair(rebuild("n"), "pending")
 	s.mustRunOnce()
 	s.repair(request.Request{}, "Refused: --rebuild n")
