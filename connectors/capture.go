@@ -71,7 +71,9 @@ const MaxRepairKeys = 10_000
 
 // CapturedTable is one of the tables that a LogReader reads.
 type CapturedTable struct {
-	Name     string // of the source in the job, for messages
+	Name string // of the source in the job, for messages
+	// Declared is the name that --resnapshot takes, if several sources may read one SQL table. It may be empty.
+	Declared string
 	Source   CaptureSource
 	Schema   *arrow.Schema // the columns to return, as for Source.Open
 	Key      []string      // as in the ChangeSchema that the job was planned with

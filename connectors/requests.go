@@ -17,7 +17,7 @@ type Env struct {
 	// and stays the same in all runs. It is empty outside a job.
 	Instance string
 	// Source is the name of the source, for advice such as --resnapshot NAME. A job sets it for
-	// Describe, for Open in a dry run, and for OpenLog with only one table. Otherwise it is empty.
+	// Describe, and for Open in a dry run. Otherwise it is empty.
 	Source string
 	Log    *slog.Logger
 	Now    func() time.Time // wall clock; virtual under test

@@ -29,7 +29,6 @@ import (
 type follower struct {
 	source  Source
 	req     connectors.CapturedTable
-	name    string // by which the user knows the source
 	maxRows int
 	pace    connectors.Pace
 	log     *slog.Logger
@@ -68,7 +67,6 @@ func newFollower(req connectors.LogRequest, t connectors.CapturedTable, at logPo
 	return &follower{
 		source:  t.Source.(interface{ settings() Source }).settings(),
 		req:     t,
-		name:    cmp.Or(req.Source, t.Name),
 		maxRows: req.MaxRows,
 		pace:    req.Pace,
 		log:     cmp.Or(req.Log, slog.New(slog.DiscardHandler)).With("source", t.Name),
@@ -184,7 +182,7 @@ func (f *follower) recoverFromMissingFile(ctx context.Context, missing error) er
 		f.readAgain()
 	default:
 		return invalidf("%w: restore the file, or remove it from the table with another engine and start the job "+
-			"with --resnapshot %s", missing, f.name)
+			"with --resnapshot %s", missing, cmp.Or(f.req.Declared, f.req.Name))
 	}
 	return nil
 }

@@ -139,7 +139,7 @@ func (f *feed) prepare(ctx context.Context) (slotState, error) {
 			mirrored = append(mirrored, t)
 			continue
 		}
-		c, err := t.source.readCatalog(ctx, f.queries, t.Name)
+		c, err := t.source.readCatalog(ctx, f.queries, cmp.Or(t.Declared, t.Name))
 		if err == nil {
 			err = t.source.checkSetup(ctx, f.queries, c, f.slot)
 		}

@@ -53,7 +53,6 @@ func (l *sourceLane) openLogs() error {
 			tables = append(tables, s.capturedTable())
 		}
 		req := connectors.LogRequest{Env: l.request.Env, Tables: tables}
-		req.Source = c.onlyTable()
 		req.MaxRows, req.Pace = pacerOf(c.splits).limits(l.request.MaxRows)
 		var err error
 		if c.reader, err = tables[0].Source.OpenLog(req); err != nil {
@@ -72,6 +71,7 @@ func (l *sourceLane) openLogs() error {
 func (s *activeSplit) capturedTable() connectors.CapturedTable {
 	t := connectors.CapturedTable{
 		Name:     s.in.name,
+		Declared: s.in.table,
 		Source:   s.in.impl.(connectors.CaptureSource),
 		Schema:   s.in.requested(),
 		Position: s.position,
@@ -145,17 +145,6 @@ func (s *activeSplit) markChanges(chunk *connectors.Chunk, now time.Time) {
 // opOf returns the kind of change of a row of a captured table.
 func opOf(columns []arrow.Array, row int) string {
 	return columns[len(columns)-1].(*array.String).Value(row)
-}
-
-// onlyTable returns the table that all sources of the log read, or "" if there are several.
-func (c *changeLog) onlyTable() string {
-	table := c.splits[0].in.table
-	for _, s := range c.splits {
-		if s.in.table != table {
-			return ""
-		}
-	}
-	return table
 }
 
 // advise adds the remedy to an error of the reader, and says which sources it concerns.
