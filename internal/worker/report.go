@@ -100,6 +100,8 @@ func reportFinished(r *pb.Report, manifest *pb.Manifest) {
 			Dead:         s.Dead,
 			Added:        s.Added,
 			Problem:      s.Problem,
+			Interrupted:  s.Interrupted,
+			DeferredUs:   s.DeferredUs,
 			Ahead:        s.Ahead,
 		})
 	}
