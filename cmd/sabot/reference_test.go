@@ -84,6 +84,11 @@ func describeCommand(b *strings.Builder, c *kong.Node) {
 	for n := c; n.Parent != nil; n = n.Parent {
 		flags = append(flags, n.Flags...)
 	}
+	for _, f := range flags {
+		if !jobcmd.ReadsSettings(c.Name, f) {
+			f.Envs = nil
+		}
+	}
 	flagTable(b, slices.DeleteFunc(flags, func(f *kong.Flag) bool { return !jobcmd.Reads(c.Name, f) }))
 }
 

@@ -25,6 +25,12 @@ func Reads(command string, f *kong.Flag) bool {
 	return !f.Tag.Has("commands") || slices.Contains(readersOf(f), command)
 }
 
+// ReadsSettings reports whether a command also takes a flag from a variable or a configuration file.
+// A consent in these settings is meant for a process. As a request, it would outlive them.
+func ReadsSettings(command string, f *kong.Flag) bool {
+	return command != "repair" || !f.Tag.Has("consent")
+}
+
 func readersOf(f *kong.Flag) []string { return strings.Fields(f.Tag.Get("commands")) }
 
 func isAction(f *kong.Flag) bool { return f.Tag.Has("action") }
@@ -40,10 +46,13 @@ func commandOf(k *kong.Context) string {
 	return "run"
 }
 
-// HideUnread hides the flags that the selected command does not read from its help.
+// HideUnread hides the flags and variables that the selected command does not read from its help.
 func HideUnread(k *kong.Context) {
 	for _, f := range k.Flags() {
 		f.Hidden = f.Hidden || !Reads(commandOf(k), f)
+		if !ReadsSettings(commandOf(k), f) {
+			f.Envs, f.Tag.Envs = nil, nil
+		}
 	}
 }
 
@@ -71,8 +80,7 @@ func checkScopes(k *kong.Context) error {
 		if isAction(f) && asksFor(f, os.Getenv(variable)) {
 			return repeatedActionError(variable, f)
 		}
-		// A consent in the settings is meant for a process. As a request, it would outlive them.
-		if command == "repair" && f.Tag.Has("consent") && !onCommandLine[f] {
+		if !ReadsSettings(command, f) && !onCommandLine[f] {
 			f.Target.SetZero()
 		}
 	}
