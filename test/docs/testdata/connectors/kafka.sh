@@ -60,10 +60,10 @@ debezium() {
 
 	# The text after the example promises these columns.
 	cat >job.sql <<-'END'
-		CREATE TABLE stock (id int PRIMARY KEY, _source_time timestamptz, _offset bigint)
+		CREATE TABLE stock (id int PRIMARY KEY, warehouse text, quantity int, _source_time timestamptz, _offset bigint)
 		  WITH (connector = 'kafka', brokers = 'localhost:9092', topic = 'db.stock', debezium = true);
 	END
-	expect result 'SELECT * FROM stock' <<-'END'
+	expect result 'SELECT id, _source_time, _offset FROM stock' <<-'END'
 		id,_source_time,_offset
 		1,2026-03-01 09:00:00+00,0
 		2,2026-03-01 09:01:00+00,2

@@ -86,6 +86,7 @@ privileges() {
 		create table sabot_outputs (job text, run text, sink text, range text, number bigint not null,
 			primary key (job, run, sink, range));
 	END
+	sabot check mirror.sql | sed -n '/run this SQL as a superuser/,/after.* enable always;$/p' | sed 1d | pg
 	run mirror.sql
 	grant 2
 	run writer.sql
