@@ -20,7 +20,7 @@ help: ## list the targets
 goflags: ## print the compiler flags; to share make's build cache: export CGO_ENABLED=0 GOFLAGS="$(make -s goflags)"
 	@echo "$$GOFLAGS"
 
-# Says so first if the build cache is cold.
+# Warns if the build cache is cold.
 ANNOUNCE = GO="$(GO)" .ci/announce
 
 install: ## install the sabot command in Go's bin folder, by default ~/go/bin
@@ -37,11 +37,11 @@ run: ## keep a SQL view of the flights in testdata, and resume it in a new proce
 	@$(ANNOUNCE) ./examples/delays
 	@$(GO) run ./examples/delays
 
-flights: ## run the flights example, which is written in Go, on the same flights
+flights: ## run the Go example on the same flights
 	@$(ANNOUNCE) ./examples/flights
 	@$(GO) run ./examples/flights
 
-ui: ## show the jobs of the bucket .sabot in the browser, whether they run or not
+ui: ## show the jobs of the bucket .sabot in the browser
 	@$(ANNOUNCE) ./cmd/sabot
 	@$(GO) run ./cmd/sabot ui
 
@@ -49,7 +49,7 @@ routes: ## run the routes example on the same flights
 	@$(ANNOUNCE) ./examples/routes
 	@$(GO) run ./examples/routes
 
-live: ## add up sales from Kafka to Kafka while they happen, with an in-process broker; kill it and start it again
+live: ## add up sales from Kafka to Kafka, with an in-process broker
 	@$(ANNOUNCE) ./examples/live
 	@$(GO) run ./examples/live
 
@@ -72,8 +72,7 @@ SELECT = $(GO) run ./internal/testutil/selecttests
 test: ## run the unit tier, which needs only Go
 	@$(ANNOUNCE) ./examples/delays
 	@packages=$$($(SELECT) unit) && SABOT_TIER=unit $(TEST) $(OVERLAP) $(SLOWEST) $$packages
-	@echo "That was the engine, SQL and the file connector. make test-integration adds lint, the other connectors,"
-	@echo "the programs, the examples in the docs and long random histories. CONTRIBUTING.md describes all tiers."
+	@echo "That was the engine, SQL and the file connector. CONTRIBUTING.md describes the other tiers."
 
 test-work: ## compare the work of fixed jobs with its recorded counts; ARGS=-update records them
 	SABOT_TIER=full $(TEST) ./test/engine/work $(ARGS)
@@ -138,7 +137,7 @@ build: ## build static binaries in bin/
 reference: ## generate docs/reference from the code
 	$(TEST) ./test/docs/reference ./cmd/sabot -run TestReferenceIsCurrent -update
 
-docs: .tools/mkdocs/installed ## build the documentation as a searchable site in bin/docs, and check its links; needs Python
+docs: .tools/mkdocs/installed ## build the documentation in bin/docs, and check its links; needs Python
 	@NO_MKDOCS_2_WARNING=1 .tools/mkdocs/bin/python -B -m mkdocs build --strict -f docs/.site/mkdocs.yml
 	@echo "To read it at http://127.0.0.1:8000, run: python3 -m http.server -b 127.0.0.1 -d bin/docs"
 
@@ -175,7 +174,7 @@ lambda-local: $(or $(SABOT_RIE),.tools/aws-lambda-rie) ## run a job as a functio
 	@echo "Take a turn with: curl -d '{}' $(FUNCTION)"
 	@$< --runtime-interface-emulator-address 127.0.0.1:9001 --runtime-api-address 127.0.0.1:9002 bin/lambda/bootstrap
 
-cluster: ## run a job with two coordinators and three workers on this machine, on a folder or with STORE=minio
+cluster: ## run a job in a local cluster, on a folder or with STORE=minio
 	@localstack/cluster up
 
 cluster-kill: ## kill a random worker of the cluster
@@ -193,7 +192,7 @@ cluster-status: ## show the status of the cluster until interrupted
 cluster-down: ## stop the cluster
 	@localstack/cluster down
 
-page-libraries: ## bundle the libraries of the web page into internal/web/assets/vendor; needs npm
+page-libraries: ## bundle the libraries of the web page; needs npm
 	cd internal/web/bundle && npm ci --ignore-scripts --no-audit --no-fund && node build.js && rm -r node_modules
 
 proto: ## generate Go code from the .proto files; needs protoc, protoc-gen-go and protoc-gen-go-grpc

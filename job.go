@@ -252,7 +252,7 @@ func ThenAt(at time.Time, first, next connectors.Source) connectors.Source {
 	return hybrid.Chain(at, first, next)
 }
 
-// MirrorOptions select what [Job.Mirror] copies. The zero value selects all tables.
+// MirrorOptions select the data that [Job.Mirror] copies. The zero value selects all tables.
 //
 // In a pattern, * matches any text and case is ignored, except in a part in double quotes.
 type MirrorOptions struct {

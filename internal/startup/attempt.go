@@ -165,7 +165,7 @@ func (a Attempt) intent(flags Flags, last *pb.Manifest, now time.Time) Intent {
 }
 
 // LaterIntent returns the intent of a start between two terms of a process, without any request.
-// Nobody is there to accept a loss, so the start may drop only the state of mirrored tables and
+// No user is present to accept a loss, so the start may drop only the state of mirrored tables and
 // failed results.
 func LaterIntent(flags Flags) Intent {
 	in := Intent{Flags: flags, isLaterTerm: true}
@@ -209,7 +209,7 @@ func (a Attempt) After(err error) (Attempt, bool) {
 	hasRepair = hasRepair && !a.Own.IsRepair()
 	switch {
 	case f.remedy == newSnapshots && base.KindOf(err) == base.Retry:
-		return a, false // An outage is no reason to set views aside.
+		return a, false // An outage must not set views aside.
 	case f.remedy == newSnapshots, f.remedy == undoRequests && !isRejected:
 		a.findings.futile = f.remedy
 	case isRejected:
@@ -217,7 +217,7 @@ func (a Attempt) After(err error) (Attempt, bool) {
 	case f.intent.clients.applied != nil:
 		return a.blameStatements(f.intent.clients, err), true
 	case a.retry != nil && (hasRepair || !f.wasDecided):
-		a.retry = nil // Nobody has asked for these results, so they must not stop anything.
+		a.retry = nil // These retries are automatic, so they must not fail the start.
 		a.findings = findings{}
 	case hasRepair:
 		a.blamed = append(slices.Clip(a.blamed), blamedRepair{repair, f.error, f.intent.repairs.withholdsConsent})

@@ -24,7 +24,7 @@ type Intent struct {
 
 	StandbyOf  string          // as in Attempt
 	Rejections []*pb.Rejection // the errors of the results to set aside
-	Retry      []string        // the failed results to build again, although nobody has named them
+	Retry      []string        // the failed results to build again automatically
 
 	rejectedAt  time.Time
 	isLaterTerm bool

@@ -186,7 +186,7 @@ func (c repairCommand) await(ctx context.Context, r request.Request) (*pb.Outcom
 	}
 }
 
-// wake syncs the job, and returns what to say if that has not settled the request.
+// wake syncs the job, and returns the reason to print if the request is still pending.
 func (c repairCommand) wake(ctx context.Context) error {
 	cache := view.NewCache(c.store.Bucket, 0)
 	defer cache.Close()

@@ -12,8 +12,8 @@
 //     are numbered without gaps. The job never writes it to settle a request.
 //   - One commit stores both the effect of a request and its outcome, so a request takes effect
 //     exactly once, whichever process crashes. Outcomes survive restores and new runs.
-//   - The job does not trust a log. It ignores whatever does not continue the sequence, and refuses
-//     what [Log.Check] rejects.
+//   - The job does not trust a log. It ignores requests that are out of sequence, and refuses
+//     requests that fail [Log.Check].
 //
 // The package carries nothing out. Package startup does that.
 package request

@@ -21,7 +21,7 @@ type Request struct {
 	Existing       string `json:"existing_output,omitempty"`
 }
 
-// Action is what a request asks for. Its parts take effect together, in one commit.
+// Action is the change that a request asks for. Its parts take effect together, in one commit.
 type Action struct {
 	Statements []Statement `json:"statements,omitempty"` // of a client; the other parts are the owner's
 

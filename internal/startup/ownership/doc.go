@@ -1,4 +1,4 @@
-// Package ownership keeps track of what belongs to a job in one bucket, which is called an instance
+// Package ownership tracks the objects that belong to a job in one bucket, which is called an instance
 // of the job.
 //
 // An instance has an id, from which connectors derive the names of their resources. The id is a
