@@ -106,12 +106,11 @@ func run(ctx context.Context, f function) error {
 	if err != nil {
 		return err
 	}
-	addr, err := f.start(servers, filepath.Join(dir, "cache"), "job", append(tasks, "SABOT_EVERY="+every.String())...)
+	router, err := f.startAll(servers, dir, "job", concurrency, append(tasks, "SABOT_EVERY="+every.String())...)
 	if err != nil {
 		return err
 	}
-	// The schedule and all readers share one execution, as with reserved concurrency.
-	api, err := serve(ctx, servers, invokeapi.NewRouter(addr))
+	api, err := serve(ctx, servers, router)
 	if err != nil {
 		return err
 	}

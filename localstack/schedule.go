@@ -9,10 +9,16 @@ import (
 	"io"
 	"net/http"
 	"strings"
+	"sync"
 	"time"
+
+	"github.com/sabot-stream/sabot/internal/base/clock"
 )
 
-// schedule emulates EventBridge Scheduler with a reserved concurrency of 1.
+// maxEventAge is how long Lambda retries a throttled event, as the Terraform module configures it.
+const maxEventAge = time.Minute
+
+// schedule emulates EventBridge Scheduler, which does not wait for the previous invocation.
 type schedule struct {
 	every time.Duration
 	url   string
@@ -23,14 +29,31 @@ type schedule struct {
 func (s schedule) run(ctx context.Context) error {
 	ticks := time.NewTicker(s.every)
 	defer ticks.Stop()
+	var events sync.WaitGroup
+	defer events.Wait()
 	for {
 		select {
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		case <-ticks.C:
-			if err := s.invoke(ctx); err != nil && ctx.Err() == nil {
-				s.log.print(err.Error())
-			}
+			events.Go(func() {
+				if err := s.deliver(ctx); err != nil && ctx.Err() == nil {
+					s.log.print(err.Error())
+				}
+			})
+		}
+	}
+}
+
+// deliver emulates an asynchronous invocation, which is retried only while it is throttled.
+func (s schedule) deliver(ctx context.Context) error {
+	for began, wait := time.Now(), time.Second; ; wait *= 2 {
+		err := s.invoke(ctx)
+		if !errors.Is(err, errThrottled) || time.Since(began)+wait > maxEventAge {
+			return err
+		}
+		if err := clock.Real().Sleep(ctx, wait); err != nil {
+			return err
 		}
 	}
 }
@@ -52,8 +75,8 @@ func (s schedule) invoke(ctx context.Context) error {
 		return err
 	}
 	switch response.StatusCode {
-	case http.StatusTooManyRequests: // a reader has woken the function
-		return nil
+	case http.StatusTooManyRequests:
+		return errThrottled
 	case http.StatusInternalServerError: // the emulator has not started yet
 		return errors.New(strings.TrimSpace(string(body)))
 	}
@@ -67,3 +90,5 @@ func (s schedule) invoke(ctx context.Context) error {
 
 // errFunction marks an invocation that reached the emulator, but did not succeed.
 var errFunction = errors.New("the function failed")
+
+var errThrottled = errors.New("the function is throttled")

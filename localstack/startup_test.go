@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"net"
@@ -10,7 +11,9 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
@@ -28,6 +31,36 @@ func TestStackIsReadyOnlyIfTheFunctionSucceeds(t *testing.T) {
 			t.Errorf("the reply %q gives %v, want %v", body, err, want)
 		}
 		server.Close()
+	}
+}
+
+func TestScheduleOverlapsInvocations(t *testing.T) {
+	ctx, stop := context.WithTimeout(t.Context(), tier.Timeout)
+	defer stop()
+	var running atomic.Int64
+	server := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {
+		if running.Add(1) == 2 {
+			stop()
+		}
+		<-ctx.Done()
+	}))
+	defer server.Close()
+	if err := (schedule{every: 10 * time.Millisecond, url: server.URL}).run(ctx); !errors.Is(err, context.Canceled) {
+		t.Errorf("no second invocation has begun: %v", err)
+	}
+}
+
+func TestScheduleRetriesOnlyThrottledEvents(t *testing.T) {
+	var calls atomic.Int64
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		if calls.Add(1) == 1 {
+			w.WriteHeader(http.StatusTooManyRequests)
+		}
+		fmt.Fprint(w, `{"errorMessage":"no bucket"}`)
+	}))
+	defer server.Close()
+	if err := (schedule{url: server.URL}).deliver(t.Context()); !errors.Is(err, errFunction) || calls.Load() != 2 {
+		t.Errorf("got %v after %d calls, want the function's error after two", err, calls.Load())
 	}
 }
 

@@ -14,6 +14,8 @@ import (
 )
 
 const (
+	// concurrency is the number of invocations that may overlap. Further calls are throttled.
+	concurrency = 3
 	// maxWorkers is the number of emulators for tasks.
 	maxWorkers = 4
 	// A function reads slowly and fans out early, so that a few files make a burst.
@@ -60,17 +62,25 @@ func (f function) start(s *servers, cache, name string, more ...string) (addr st
 			"SABOT_CACHE_DIR="+cache)...)
 }
 
-// startTasks serves the task function until ctx is done, and returns the variables that let the
-// scheduled function invoke it.
-func startTasks(ctx context.Context, s *servers, f function, dir string) (env []string, err error) {
-	addrs := make([]string, maxWorkers)
+// startAll starts n environments of the function, each with a cache of its own below dir.
+func (f function) startAll(s *servers, dir, name string, n int, more ...string) (_ *invokeapi.Router, err error) {
+	addrs := make([]string, n)
 	for i := range addrs {
-		cache := filepath.Join(dir, fmt.Sprint("cache-", i))
-		if addrs[i], err = f.start(s, cache, "job-task"); err != nil {
+		if addrs[i], err = f.start(s, filepath.Join(dir, fmt.Sprint(name, "-", i)), name, more...); err != nil {
 			return nil, err
 		}
 	}
-	router, running := invokeapi.NewRouter(addrs...), new(atomic.Int64)
+	return invokeapi.NewRouter(addrs...), nil
+}
+
+// startTasks serves the task function until ctx is done, and returns the variables that let the
+// scheduled function invoke it.
+func startTasks(ctx context.Context, s *servers, f function, dir string) (env []string, err error) {
+	router, err := f.startAll(s, dir, "job-task", maxWorkers)
+	if err != nil {
+		return nil, err
+	}
+	var running atomic.Int64
 	api, err := serve(ctx, s, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		fmt.Fprintln(os.Stderr, "tasks running:", running.Add(1))
 		router.ServeHTTP(w, r)

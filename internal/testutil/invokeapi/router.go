@@ -7,7 +7,9 @@ import (
 	"encoding/json"
 	"io"
 	"net/http"
+	"slices"
 	"strings"
+	"sync"
 
 	"github.com/sabot-stream/sabot/internal/control/fresh"
 )
@@ -16,15 +18,30 @@ import (
 const Path = "/2015-03-31/functions/function/invocations"
 
 // Router passes each request to an idle emulator. If there is none, it throttles the request.
-type Router struct{ idle chan string }
+type Router struct {
+	mu   sync.Mutex
+	idle []string
+}
 
 // NewRouter returns a router for the emulators at the given addresses.
-func NewRouter(addrs ...string) *Router {
-	r := &Router{make(chan string, len(addrs))}
-	for _, addr := range addrs {
-		r.idle <- addr
+func NewRouter(addrs ...string) *Router { return &Router{idle: slices.Clone(addrs)} }
+
+// take returns the idle emulator that was used last, because Lambda prefers warm environments.
+func (r *Router) take() (addr string, ok bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	last := len(r.idle) - 1
+	if last < 0 {
+		return "", false
 	}
-	return r
+	addr, r.idle = r.idle[last], r.idle[:last]
+	return addr, true
+}
+
+func (r *Router) putBack(addr string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.idle = append(r.idle, addr)
 }
 
 // ServeHTTP implements http.Handler. It ignores the function's name and the signature.
@@ -32,10 +49,8 @@ func NewRouter(addrs ...string) *Router {
 // An emulator cannot tell its function that an alias was invoked. For the alias of readers, the router
 // therefore replaces the payload, as the function itself would on AWS.
 func (r *Router) ServeHTTP(w http.ResponseWriter, req *http.Request) {
-	var addr string
-	select {
-	case addr = <-r.idle:
-	default:
+	addr, ok := r.take()
+	if !ok {
 		w.Header().Set("X-Amzn-Errortype", "TooManyRequestsException")
 		http.Error(w, `{"message": "Rate Exceeded."}`, http.StatusTooManyRequests)
 		return
@@ -45,7 +60,7 @@ func (r *Router) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 		event = strings.NewReader(fresh.WakeEvent)
 	}
 	body, err := invoke(addr, event)
-	r.idle <- addr
+	r.putBack(addr)
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusInternalServerError)
 		return
