@@ -17,7 +17,7 @@ type Inbox struct {
 	Messages []Message
 	Objects  []string // reported as changed, see Notifications
 
-	subscribed, committed atomic.Bool
+	offered, subscribed, committed atomic.Bool
 }
 
 type inboxKey struct{}
@@ -42,5 +42,12 @@ func (m *Inbox) Subscribed() bool { return m.subscribed.Load() }
 // Commit records that a checkpoint covers all messages.
 func (m *Inbox) Commit() { m.committed.Store(true) }
 
-// Lost reports whether a source subscribed to messages that no checkpoint covers.
-func (m *Inbox) Lost() bool { return len(m.Messages) > 0 && m.subscribed.Load() && !m.committed.Load() }
+// MarkOffered records that all sources have been described, and so have had their chance to subscribe.
+func (m *Inbox) MarkOffered() { m.offered.Store(true) }
+
+// Lost reports whether the messages must be delivered again: no checkpoint covers them, and a source
+// has subscribed to them or has had no chance to.
+func (m *Inbox) Lost() bool {
+	isUnwanted := m.offered.Load() && !m.subscribed.Load()
+	return len(m.Messages) > 0 && !isUnwanted && !m.committed.Load()
+}

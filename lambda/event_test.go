@@ -12,6 +12,8 @@ import (
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/connectors/file"
 	"github.com/sabot-stream/sabot/connectors/http"
+	"github.com/sabot-stream/sabot/objstore"
+	"github.com/sabot-stream/sabot/objstore/bucketurl"
 )
 
 type order struct {
@@ -84,6 +86,30 @@ func TestMessages(t *testing.T) {
 	}
 	if dead := strings.Join(f.files(t, "state/orders/dead/*/*.jsonl"), ""); strings.Count(dead, "\n") != 1 || !strings.Contains(dead, "m3") {
 		t.Errorf("the dead letters are %q, want m3", dead)
+	}
+}
+
+// An invocation that yields to another process never learns that a source wants its messages.
+func TestMessagesWaitForAnotherProcess(t *testing.T) {
+	f := startFunction(t, "AWS_LAMBDA_FUNCTION_NAME=orders")
+	bucket, err := bucketurl.Open(t.Context(), filepath.Join(f.dir, "state"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer bucket.Close()
+	other, err := objstore.LockerOf(bucket).Lead(t.Context(), "orders/", time.Minute, false)
+	if err != nil {
+		t.Fatal(err)
+	}
+	event := sqs("m1", `{"shop": "north"}`)
+	if got, _ := f.invoke(event, 10*time.Second); !strings.Contains(fmt.Sprint(got.failed), "must be sent again") {
+		t.Errorf("got %+v, want an error", got)
+	}
+	if err := other.Release(); err != nil {
+		t.Fatal(err)
+	}
+	if got, _ := f.invoke(event, time.Minute); !strings.Contains(got.reply, `"rows":1,`) {
+		t.Errorf("got %+v, want one row", got)
 	}
 }
 

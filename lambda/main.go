@@ -63,7 +63,7 @@ const maxPending = 10_000
 
 // configure reads the secrets and then the flags, which may be secrets too. It runs within an
 // invocation, where users will see its errors.
-func (f *function) configure(ctx context.Context) (err error) {
+func (f *function) configure(ctx context.Context) error {
 	if time.Since(f.configured) < secretsTTL {
 		return nil
 	}
@@ -72,9 +72,16 @@ func (f *function) configure(ctx context.Context) (err error) {
 	} else if err != nil {
 		return err
 	}
-	if f.job, f.opt, err = f.parse(); err != nil {
+	return f.parseFlags(ctx)
+}
+
+// parseFlags reads the flags from the environment.
+func (f *function) parseFlags(ctx context.Context) error {
+	job, options, err := f.parse()
+	if err != nil {
 		return err
 	}
+	f.job, f.opt = job, options
 	f.prepare()
 	if err := cmp.Or(configureSchedule(&f.opt), configureTasks(ctx, &f.opt)); err != nil {
 		return err
@@ -141,25 +148,51 @@ func (f *function) invoke(ctx context.Context, event json.RawMessage) (response,
 	return response{reply, notified.messages}, err
 }
 
-// contend runs the job. If it has input to deliver and another process holds the job, it retries
-// with backoff for up to a quarter of its time, because a redelivery would take much longer.
-func (f *function) contend(ctx context.Context, job *sabot.Job, inbox *connectors.Inbox) (run.Result, error) {
+// deliver runs the job on an inbox. If the inbox has input and another process runs the job, it
+// waits for up to a quarter of its time, because a redelivery would take much longer. It does not
+// wait for a job that is failing, or an outage would be billed once more for each event.
+func (f *function) deliver(ctx context.Context, inbox *connectors.Inbox) (*sabot.Job, run.Result, error) {
+	const firstWait, lastWait = 250 * time.Millisecond, 2 * time.Second
 	deadline, _ := ctx.Deadline() // Lambda always sets one
 	giveUp := time.Now().Add(min(time.Until(deadline)/4, time.Minute))
-	for wait := 250 * time.Millisecond; ; wait, job = 2*wait, f.job() {
-		res, err := run.Invoke(connectors.WithInbox(ctx, inbox), job, f.opt)
-		hasNotifications := len(inbox.Objects) > 0 || inbox.Lost()
-		if res.End != run.InvocationBusy || !hasNotifications ||
-			time.Until(giveUp) < wait || clock.Real().Sleep(ctx, wait) != nil {
-			return res, err
+	for wait := firstWait; ; wait = min(2*wait, lastWait) {
+		job, res, err := f.run(connectors.WithInbox(ctx, inbox), false)
+		hasInput := len(inbox.Objects) > 0 || inbox.Lost()
+		isWorthWaiting := res.End == run.InvocationBusy && hasInput && res.Stalled == 0
+		if !isWorthWaiting || time.Until(giveUp) < wait || clock.Real().Sleep(ctx, wait) != nil {
+			return job, res, err
 		}
 	}
 }
 
+// run invokes the job. If that fails and a secret has been rotated, it tries once more.
+func (f *function) run(ctx context.Context, isWoken bool) (*sabot.Job, run.Result, error) {
+	for isFirst := true; ; isFirst = false {
+		job, options := f.job(), f.opt
+		options.WakeAlias, _ = wakeAlias(ctx)
+		options.Woken = isWoken
+		res, err := run.Invoke(ctx, job, options)
+		if err == nil || !isFirst || !f.hasNewSecrets(ctx) {
+			return job, res, err
+		}
+	}
+}
+
+// hasNewSecrets configures the function again, and reports whether any secret has changed.
+func (f *function) hasNewSecrets(ctx context.Context) bool {
+	const timeout = 5 * time.Second
+	if deadline, _ := ctx.Deadline(); time.Until(deadline) < 2*timeout {
+		return false
+	}
+	reading, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	before := os.Environ()
+	return loadSecrets(reading) == nil && !slices.Equal(before, os.Environ()) && f.parseFlags(ctx) == nil
+}
+
 // process runs the job on an inbox, and records its metrics.
 func (f *function) process(ctx context.Context, pushed *connectors.Inbox) (Reply, error) {
-	job := f.job()
-	res, err := f.contend(ctx, job, pushed)
+	job, res, err := f.deliver(ctx, pushed)
 	if err := cmp.Or(err, f.record(job, res, err)); err != nil {
 		return Reply{}, reported(err)
 	}

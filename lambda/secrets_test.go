@@ -2,13 +2,19 @@ package lambda_test
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/sabot-stream/sabot/internal/testutil/mototest"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 // A function takes its flags from secrets, and notices a rotation without a restart.
@@ -56,5 +62,34 @@ func TestSecrets(t *testing.T) {
 	f.mustInvoke(t, time.Minute)
 	if len(f.files(t, "private/*.jsonl")) == 0 || len(f.files(t, "state/renamed/CURRENT")) == 0 {
 		t.Error("the job did not use the secrets")
+	}
+}
+
+// The secret is the address of the bucket, which stops working like a password that has been rotated.
+func TestFailedInvocationReadsItsSecretsAgain(t *testing.T) {
+	var secret atomic.Value
+	manager := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		if value := secret.Load(); value != nil {
+			fmt.Fprintf(w, `{"SecretString": %q}`, value)
+		} else {
+			http.Error(w, `{"__type": "AccessDeniedException"}`, http.StatusBadRequest)
+		}
+	}))
+	defer manager.Close()
+	f := startFunction(t, "AWS_ENDPOINT_URL="+manager.URL, "AWS_ACCESS_KEY_ID=a", "AWS_SECRET_ACCESS_KEY=b",
+		"SABOT_AS=clicks", `SABOT_SECRETS={"SABOT_BUCKET": "arn:aws:secretsmanager:eu-north-1:123456789012:secret:a"}`)
+	f.invoke("{}", time.Minute)
+	tier.Wait(t, "the metric Failed", func() bool { return strings.Contains(f.logged(), `"Failed":1`) })
+
+	old := filepath.Join(f.dir, "old")
+	secret.Store(old)
+	f.mustInvoke(t, time.Minute)
+	if err := errors.Join(os.RemoveAll(old), os.WriteFile(old, nil, 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	secret.Store(filepath.Join(f.dir, "new"))
+	f.put(t, "a.jsonl", 0, 1)
+	if r := f.mustInvoke(t, time.Minute); r.Rows != 60 {
+		t.Errorf("after the rotation, the reply is %+v", r)
 	}
 }

@@ -97,10 +97,12 @@ func (f *function) handle(ctx context.Context, event json.RawMessage) (any, erro
 	f.busy.Lock()
 	defer f.busy.Unlock()
 	if err := f.configure(ctx); err != nil {
+		if job := os.Getenv("SABOT_AS"); job != "" { // otherwise only the flags reveal the name for the metric
+			err = errors.Join(err, Reply{}.record(os.Stdout, job, nil, nil, err))
+		}
 		return nil, reported(err)
 	}
-	var isWoken bool
-	f.opt.WakeAlias, isWoken = wakeAlias(ctx)
+	_, isWoken := wakeAlias(ctx)
 	// Whoever may invoke only the alias must be able to send neither rows nor tasks.
 	if isWoken || string(event) == fresh.WakeEvent {
 		return f.wake(ctx)

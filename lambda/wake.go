@@ -46,9 +46,7 @@ func wakeAlias(ctx context.Context) (arn string, isInvoked bool) {
 // wake runs the job for a reader. If another process holds the job, it is the reader that tries
 // again.
 func (f *function) wake(ctx context.Context) (json.RawMessage, error) {
-	job, options := f.job(), f.opt
-	options.Woken = true
-	res, err := run.Invoke(connectors.WithInbox(ctx, &connectors.Inbox{}), job, options)
+	job, res, err := f.run(connectors.WithInbox(ctx, &connectors.Inbox{}), true)
 	if err := cmp.Or(err, f.record(job, res, err)); err != nil {
 		f.configured = time.Time{} // a rotated password may be the cause
 		return nil, reported(err)

@@ -119,6 +119,8 @@ type Leader struct {
 	Nonce     string
 	// MayHaveStandby says that another process may be waiting for the lease to expire.
 	MayHaveStandby bool
+	// IsInvocation says that an invocation holds the lease. It cannot be reached, so all other fields are zero.
+	IsInvocation bool
 }
 
 // DeadLeader describes a leader whose heartbeats have stopped.
@@ -256,6 +258,8 @@ type HeldError struct {
 	Since time.Time     // start of the leadership
 	Seen  time.Duration // time since the leader's last heartbeat
 	Addrs []string      // addresses at which the leader can be reached, if known
+
+	IsInvocation bool // as in Leader
 }
 
 func (e *HeldError) Error() string {

@@ -31,8 +31,9 @@ const (
 // scheduled serverless functions. Result.End reports why it returned. With Options.InvokeTask, it
 // spreads a large backlog over other processes.
 //
-// Invocations take no lease. If two overlap, one is fenced and ends with InvocationBusy. Its
-// uncommitted input is replayed, so results are unaffected.
+// If another process holds the job's lease, Invoke ends with InvocationBusy and contacts no source.
+// It takes the lease after two seconds. If two shorter invocations overlap, the first to commit
+// fences the other, which also ends with InvocationBusy. Invoke fails after an outage of 45 seconds.
 func Invoke(ctx context.Context, job *sabot.Job, o Options) (Result, error) {
 	o.UntilIdle = true
 	if o.Woken { // the notification of a file may still be on its way
@@ -45,6 +46,7 @@ func Invoke(ctx context.Context, job *sabot.Job, o Options) (Result, error) {
 		Process:      o.process(job),
 		Coordination: o.coordination(job),
 		Execution:    o.execution(),
+		Lease:        o.Lease,
 		InvokeTask:   o.InvokeTask,
 		MaxTasks:     cmp.Or(o.MaxWorkers, defaultMaxTasks),
 		CatchUp:      cmp.Or(o.CatchUp, defaultCatchUp),

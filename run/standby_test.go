@@ -129,7 +129,7 @@ func TestStandbyTakesOverWhenThePortCloses(t *testing.T) {
 	first := startWatcher(t, all, time.Hour, jobcmd.Coordinator{})
 	first.says(leads)
 	tier.Wait(t, "the leader's address", func() bool {
-		leader, err := lease.Leader(t.Context(), all, "idle")
+		leader, err := lease.Leader(t.Context(), all, "idle", time.Now())
 		return err == nil && leader.Addrs != nil
 	})
 	second := startWatcher(t, all, time.Hour, jobcmd.Coordinator{})
@@ -173,7 +173,7 @@ func TestStopWaitsUntilTheLeaseIsFree(t *testing.T) {
 	w := startWatcher(t, bucket, time.Second, jobcmd.Coordinator{})
 	var leader objstore.Leader
 	tier.Wait(t, "the leader's address", func() bool {
-		leader, _ = lease.Leader(t.Context(), bucket, "idle")
+		leader, _ = lease.Leader(t.Context(), bucket, "idle", time.Now())
 		return len(leader.Addrs) > 0
 	})
 	client, err := control.Dial(leader.Addrs[0], control.Security{})
@@ -188,7 +188,7 @@ func TestStopWaitsUntilTheLeaseIsFree(t *testing.T) {
 	if reply, err := client.Stop(t.Context(), &controlpb.StopRequest{Wait: true}); err != nil || !reply.Stopped {
 		t.Fatalf("Stop returned %v, %v", reply, err)
 	}
-	if leader, err = lease.Leader(t.Context(), bucket, "idle"); err != nil || leader.Owner != "" {
+	if leader, err = lease.Leader(t.Context(), bucket, "idle", time.Now()); err != nil || leader.Owner != "" {
 		t.Errorf("after the stop, the leader is %+v, %v", leader, err)
 	}
 	if code := <-w.ended; code != exitDone {

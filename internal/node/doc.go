@@ -4,7 +4,7 @@
 //	Standalone    a coordinator and a worker, connected in memory
 //	Coordinator   leads a cluster, or waits as a standby
 //	Worker        works for the coordinator of a cluster
-//	Invocation    like Standalone, but within a deadline and without an election; it may fan out
+//	Invocation    like Standalone, but within a deadline, and never as a standby; it may fan out
 //	Task          does a share of the work of an invocation that has fanned out
 //
 // The roles share these parts, and pass them what differs:
@@ -12,6 +12,7 @@
 //	host       the open job and bucket; every role has one
 //	activity   what the process is running, for its telemetry and health checks
 //	candidate  wins the leader election
+//	admission  replaces candidate for an invocation
 //	starter    obtains the first manifest from package startup, and waits through outages
 //	leader     runs terms: a start, and then the coordinator's driver until it ends
 //	recorder   stores the job's failures and outages in the bucket

@@ -13,27 +13,13 @@ import (
 	"github.com/sabot-stream/sabot/objstore"
 )
 
-// tenure is a process's right to lead. That of an invocation is the zero value.
+// tenure is a process's right to lead.
 type tenure struct {
-	lock        objstore.Leadership // nil if the bucket is private to this process
-	standbyOf   string              // see startup.Attempt.StandbyOf
-	predecessor string              // the previous leader, if it has died
-	stopSyncs   func()
-}
-
-// lost returns a channel that is closed if the process loses the leadership.
-func (t tenure) lost() <-chan struct{} {
-	if t.lock == nil {
-		return nil
-	}
-	return t.lock.Lost()
-}
-
-func (t tenure) release() {
-	if t.lock != nil {
-		_ = t.lock.Release() // on failure, the lock ends with the process or the lease
-	}
-	t.stopSyncs()
+	lock        objstore.Leadership // nil for an invocation, and if the bucket is private to this process
+	lost        <-chan struct{}     // closed if another process takes over; may be nil
+	release     func()
+	standbyOf   string // see startup.Attempt.StandbyOf
+	predecessor string // the previous leader, if it has died
 }
 
 // candidate is a process in the leader election.
@@ -53,7 +39,7 @@ func (c candidate) lead(ctx context.Context) (t tenure, err error) {
 	h := c.host
 	c.standby.attach(h, c.Lease)
 	if h.store.Bucket.Limits().Private {
-		return tenure{stopSyncs: h.activity.syncs.Lead("")}, nil
+		return tenure{release: h.activity.syncs.Lead("")}, nil
 	}
 	locker := objstore.LockerOf(h.store.Bucket)
 	if locker == nil {
@@ -115,7 +101,12 @@ func (c candidate) lead(ctx context.Context) (t tenure, err error) {
 	if s, ok := t.lock.(objstore.Successor); ok && !c.TakeOver {
 		t.predecessor = s.Predecessor()
 	}
-	t.stopSyncs = h.activity.syncs.Lead(t.lock.Nonce())
+	stopSyncs := h.activity.syncs.Lead(t.lock.Nonce())
+	t.lost = t.lock.Lost()
+	t.release = func() {
+		_ = t.lock.Release() // on failure, the lock ends with the process or the lease
+		stopSyncs()
+	}
 	if a, ok := t.lock.(objstore.Advertiser); ok {
 		a.Advertise(c.syncAddrs)
 	}

@@ -13,12 +13,12 @@ import (
 )
 
 // Invocation runs a job until it has caught up with its input or the deadline of its context is
-// near. It takes no lease: terms provide fencing, and after a crash, a lease would delay the next
-// invocation.
+// near. If another process runs the job, it ends at once with a Fenced error.
 type Invocation struct {
 	Process
 	Coordination // Flags.UntilIdle must be set
 	Execution
+	Lease time.Duration // as in Election
 	// InvokeTask passes a payload to a Task in another process. If it is nil, the invocation works
 	// alone.
 	InvokeTask func(ctx context.Context, payload []byte) (reply []byte, err error)
@@ -57,8 +57,10 @@ func (i Invocation) Run(ctx context.Context) (InvocationOutcome, error) {
 		return InvocationOutcome{}, err
 	}
 	defer h.close()
-	starter := newStarter(h, i.Coordination, patience{limitFirstResponse: true})
-	starter.overlap = &overlap{host: h, catchUp: i.CatchUp}
+	admission, tenure := admit(ctx, h, i.Lease, stop)
+	defer tenure.release()
+	starter := newStarter(h, i.Coordination, patience{limitFirstResponse: true, limitOutage: true})
+	starter.admission = admission
 	defer starter.close()
 	executor := newExecutor(h, i.timedExecution(deadline))
 	defer executor.close()
@@ -70,9 +72,9 @@ func (i Invocation) Run(ctx context.Context) (InvocationOutcome, error) {
 	}
 	phases := phases{
 		localPair: localPair{
-			leader:   &leader{Coordination: i.Coordination, host: h, starter: starter, grace: deadline.grace},
+			leader:   &leader{Coordination: i.Coordination, host: h, starter: starter, tenure: tenure, grace: deadline.grace},
 			executor: executor,
-			worker:   worker.Config{Overdue: &deadline.overdue, Journal: journal},
+			worker:   worker.Config{Overdue: &deadline.overdue, Journal: journal, RestartFor: MaxOutage},
 		},
 		invoke: i.InvokeTask,
 		policy: func() fanout.Policy {
@@ -85,7 +87,10 @@ func (i Invocation) Run(ctx context.Context) (InvocationOutcome, error) {
 		outcome, err := phases.leader.verifying(ctx, run)
 		after, cancel := recorder.afterRun(ctx)
 		defer cancel()
-		return outcome, answers.finish(after, outcome, err)
+		if err = answers.finish(after, outcome, err); err == ErrDeadline { // otherwise it has failed already
+			err = cmp.Or(checkProgress(starter.found, outcome, deadline), err)
+		}
+		return outcome, err
 	})
 	var retained []*pb.RetainedLog
 	if w := a.worker.Load(); w != nil {

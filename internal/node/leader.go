@@ -93,6 +93,9 @@ func (l *leader) run(ctx context.Context, t term, companions ...func(context.Con
 	// The job may take a final checkpoint after ctx is canceled, so it needs its own context.
 	work, stop := context.WithCancelCause(context.WithoutCancel(ctx))
 	defer stop(nil)
+	if l.starter.retrier.limitOutage {
+		companions = append(companions, func(ctx context.Context) error { return l.host.watchOutages(ctx, t.driver) })
+	}
 	var running sync.WaitGroup
 	for _, companion := range append(companions, l.host.clock.watch) {
 		running.Go(func() {
@@ -112,9 +115,7 @@ func (l *leader) run(ctx context.Context, t term, companions ...func(context.Con
 	stop(nil)
 	running.Wait()
 	l.starter.endTerm(t.driver.Replan())
-	if overlap := l.starter.overlap; overlap != nil {
-		err = overlap.checkFenced(ctx, t.start.StartsOver, t.start.Last.Version, last, err)
-	}
+	err = l.starter.rootCause(ctx, t.start.StartsOver, t.start.Last.Version, last, err)
 
 	outcome := l.starter.outcome(t.start.Plan, last)
 	switch {
@@ -131,16 +132,11 @@ func (l *leader) run(ctx context.Context, t term, companions ...func(context.Con
 	return outcome, nil
 }
 
-// supervise cancels work on an abort, on loss of leadership, after MaxOutage if that applies, and
-// when the grace after a cancellation of ctx is over.
+// supervise cancels work on an abort, on loss of leadership, and when the grace after a
+// cancellation of ctx is over.
 func (l *leader) supervise(ctx, work context.Context, driver *coord.Driver, stop context.CancelCauseFunc) {
 	var timeout time.Duration
-	var expired, poll <-chan time.Time
-	pollTimer := l.host.Clock.NewTimer(time.Second)
-	defer pollTimer.Stop()
-	if l.starter.retrier.limitOutage {
-		poll = pollTimer.C
-	}
+	var expired <-chan time.Time
 	for shutdown := ctx.Done(); work.Err() == nil; {
 		select {
 		case <-shutdown:
@@ -160,14 +156,9 @@ func (l *leader) supervise(ctx, work context.Context, driver *coord.Driver, stop
 		case <-expired:
 			stop(fmt.Errorf("the last checkpoint did not complete within %s; "+
 				"the next start replays from the previous checkpoint: %w", timeout, context.Cause(ctx)))
-		case <-poll:
-			if err := longOutage(driver); err != nil {
-				stop(err)
-			}
-			pollTimer.Reset(time.Second)
 		case <-l.host.Abort:
 			stop(ErrAborted)
-		case <-l.tenure.lost():
+		case <-l.tenure.lost:
 			stop(takenOver(l.host.Job.Name))
 		case <-work.Done():
 		}

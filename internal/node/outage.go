@@ -14,7 +14,7 @@ import (
 
 // MaxOutage is how long a run with --until-idle waits for a bucket, source or sink. It covers a
 // typical failover. The scheduler of such runs must learn of a longer outage, and can start another
-// run. An invocation has a deadline of its own instead.
+// run. It also applies to invocations.
 const MaxOutage = 45 * time.Second
 
 // restartLimit returns how long a worker restarts after errors that can be retried; 0 means
@@ -31,10 +31,25 @@ func outageError(subject, cause string) error {
 		"continues from the last checkpoint", subject, MaxOutage, cause))
 }
 
+// watchOutages polls longOutage until ctx is canceled.
+func (h *host) watchOutages(ctx context.Context, driver *coord.Driver) error {
+	for h.Clock.Sleep(ctx, time.Second) == nil {
+		if err := h.longOutage(ctx, driver); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // longOutage returns an error if the bucket, a source or a sink has been failing for MaxOutage.
-func longOutage(driver *coord.Driver) error {
-	status, err := statusOf(driver)
-	if err != nil { // the driver has not started yet, or has ended
+func (h *host) longOutage(ctx context.Context, driver *coord.Driver) error {
+	if cause, lasts := h.activity.watch.Outage(h.Clock.Now()); lasts >= MaxOutage {
+		return outageError("the bucket", cause)
+	}
+	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
+	defer cancel()
+	status, err := driver.Status(ctx)
+	if err != nil { // the driver is waiting for the bucket, or has ended
 		return nil
 	}
 	if cause, lasts := status.Outage(); lasts >= MaxOutage {

@@ -17,8 +17,8 @@ import (
 	"github.com/sabot-stream/sabot/objstore/bucketurl"
 )
 
-// anyTerm lets an invocation mark any manifest as failing. It holds no lease, and would have taken
-// the job over with its first commit.
+// anyTerm lets an invocation mark any manifest as failing. It has committed no term yet, and would
+// have taken the job over with its first commit.
 const anyTerm = math.MaxUint64
 
 // recorder stores the outages of a process and the failure or recovery of its job in the bucket.

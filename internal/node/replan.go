@@ -60,7 +60,7 @@ func (l *leader) pause(ctx context.Context, d time.Duration) error {
 		return context.Cause(ctx)
 	case <-l.host.Abort:
 		return ErrAborted
-	case <-l.tenure.lost():
+	case <-l.tenure.lost:
 		return takenOver(l.host.Job.Name)
 	}
 }

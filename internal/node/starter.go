@@ -29,15 +29,16 @@ const rehearsalTimeout = 30 * time.Second
 // starter obtains the first manifest of each term of a process, and remembers what the starts have
 // found.
 type starter struct {
-	host    *host
-	env     *startup.Env
-	retrier *retrier
-	overlap *overlap // nil unless the process is an invocation
-	flags   startup.Flags
-	metrics io.Writer // receives CloudWatch metrics while the job waits for input; may be nil
+	host      *host
+	env       *startup.Env
+	retrier   *retrier
+	admission *admission // nil unless the process is an invocation
+	flags     startup.Flags
+	metrics   io.Writer // receives CloudWatch metrics while the job waits for input; may be nil
 
 	next         startup.Attempt // with which the next start begins
 	first        *counts         // at the first start that succeeded; nil until then
+	found        *pb.Manifest    // the manifest from which that start has resumed; may be nil
 	failingSince time.Time       // from the manifest that a start has found; zero if the job was healthy
 	isNew        bool            // the latest start has found no manifest
 }
@@ -106,6 +107,9 @@ func (s *starter) start(ctx context.Context, t tenure) (start startup.Start, bef
 		return start, before, err
 	}
 	s.first = new(countsOf(start.Manifest))
+	if s.flags.Invocation { // A process would keep it in memory for good.
+		s.found = start.Last.Manifest
+	}
 	if t.predecessor != "" {
 		killed := checkpoint.NewIncident(pb.Incident_KILLED, "", t.predecessor, s.host.Clock.Now())
 		start.Manifest.Incidents = checkpoint.AddIncident(start.Manifest.Incidents, killed)
@@ -115,6 +119,18 @@ func (s *starter) start(ctx context.Context, t tenure) (start startup.Start, bef
 
 func (s *starter) try(ctx context.Context) (start startup.Start, before Outcome, err error) {
 	head, attempt, err := startup.ReadStart(ctx, s.env, s.flags, s.next)
+	if a := s.admission; a != nil && s.first == nil {
+		if refusal := a.await(); refusal != nil {
+			before = s.outcome(s.env.Job.Outline, head.Manifest)
+			if us := head.Manifest.GetFailingSinceUs(); us != 0 {
+				before.Stalled = s.host.Clock.Now().Sub(time.UnixMicro(us))
+			}
+			return start, before, refusal
+		}
+		if a.hasWaited {
+			head, attempt, err = startup.ReadStart(ctx, s.env, s.flags, s.next)
+		}
+	}
 	if err != nil {
 		return start, before, fmt.Errorf("read the job's last checkpoint: %w", err)
 	}
@@ -123,11 +139,6 @@ func (s *starter) try(ctx context.Context) (start startup.Start, before Outcome,
 	if err := s.host.clock.check(ctx); err != nil {
 		return start, before, err
 	}
-	if s.overlap != nil {
-		if err := s.overlap.yieldToFanOut(last); err != nil {
-			return start, s.outcome(s.env.Job.Outline, last), err
-		}
-	}
 	if us := last.GetFailingSinceUs(); us != 0 {
 		s.failingSince = time.UnixMicro(us)
 	}
@@ -135,10 +146,13 @@ func (s *starter) try(ctx context.Context) (start startup.Start, before Outcome,
 		attempt.Failed = nil // another invocation has run since, perhaps with another plan
 	}
 	d, start, err := startup.Begin(ctx, s.env, s.flags, attempt, head)
+	if inbox := connectors.InboxFrom(ctx); inbox != nil && (err == nil || errors.Is(err, connectors.ErrNoInput)) {
+		inbox.MarkOffered()
+	}
 	_, preparing := errors.AsType[*startup.ConnectorError](err)
 	lacksState := preparing && errors.Is(err, objstore.ErrNotFound) && last != nil
-	if lacksState && s.overlap != nil { // another invocation may have deleted it
-		err = s.overlap.checkFenced(ctx, d.Intent.StartOver, head.Version, last, err)
+	if lacksState {
+		err = s.rootCause(ctx, d.Intent.StartOver, head.Version, last, err)
 	}
 	if d.Mode == startup.Finished {
 		before = s.outcome(d.Plan, last)
@@ -150,6 +164,25 @@ func (s *starter) try(ctx context.Context) (start startup.Start, before Outcome,
 		return start, before, nil
 	}
 	return start, s.outcome(d.Plan, last), startup.ExplainStartOver(ctx, s.env, d.Plan, last, err)
+}
+
+// rootCause replaces an error of an invocation that is only a symptom. An invocation reads state
+// before it has committed a term or compared CURRENT with its backup. That state is gone if CURRENT
+// is outdated, or if another process has committed since version began. last is this invocation's
+// last manifest.
+func (s *starter) rootCause(ctx context.Context, startsOver bool, began objstore.Version, last *pb.Manifest,
+	err error) error {
+	if !s.flags.Invocation || err == nil || base.KindOf(err) == base.Fenced || ctx.Err() != nil {
+		return err
+	}
+	now, version, readErr := s.host.store.FindNewest(ctx)
+	if base.KindOf(readErr) == base.Corrupt && !startsOver {
+		return readErr
+	}
+	if readErr == nil && version != began && now.Nonce != last.GetNonce() {
+		return base.WithKind(base.Fenced, fmt.Errorf("%w: %w", takenOver(s.host.Job.Name), err))
+	}
+	return err
 }
 
 // endTerm prepares the next start. replan is nil unless the term has ended for a new plan.
@@ -216,7 +249,7 @@ func (s *starter) awaitInput(ctx context.Context, t tenure, none *startup.NoInpu
 		select {
 		case <-h.Abort:
 			return ErrAborted
-		case <-t.lost():
+		case <-t.lost:
 			return takenOver(h.Job.Name)
 		default:
 		}

@@ -81,7 +81,7 @@ func (l *leader) verifyWhenIdle(ctx context.Context, job *verify.Job,
 		select {
 		case <-h.Abort:
 			stop(ErrAborted)
-		case <-l.tenure.lost():
+		case <-l.tenure.lost:
 			stop(takenOver(h.Job.Name))
 		case <-work.Done():
 		}

@@ -1,18 +1,28 @@
 package systems
 
 import (
+	"cmp"
 	"context"
+	"io"
+	"math"
+	"net"
+	"net/url"
+	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/connectors/all"
 	"github.com/sabot-stream/sabot/connectors/postgres"
 	"github.com/sabot-stream/sabot/internal/base/clock"
+	"github.com/sabot-stream/sabot/internal/testutil/fault"
 	"github.com/sabot-stream/sabot/internal/testutil/servertest"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/objstore/mem"
 	"github.com/sabot-stream/sabot/run"
+	"github.com/sabot-stream/sabot/sqljob"
 )
 
 // The snapshot of a table is one transaction, for whose end a barrier would wait longer than the
@@ -35,5 +45,82 @@ func TestInvocationCommitsInsideATransaction(t *testing.T) {
 	store := checkpoint.Store{Bucket: bucket, Paths: checkpoint.NewPaths("j"), Clock: clock.Real()}
 	if manifest, _, err := store.Read(t.Context()); err != nil || checkpoint.RowsRead(manifest) == 0 {
 		t.Errorf("no rows are committed: %v", err)
+	}
+}
+
+// stallingProxy forwards connections to a database. While limit is positive, a new connection
+// delivers only so many bytes, like a slow link in the time of one invocation.
+func stallingProxy(t *testing.T, database string, limit *atomic.Int64) string {
+	u, err := url.Parse(database)
+	if err != nil {
+		t.Fatal(err)
+	}
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { listener.Close() })
+	forward := func(client net.Conn) {
+		defer client.Close()
+		server, err := net.Dial("tcp", u.Host)
+		if err != nil {
+			return // the job sees a closed connection
+		}
+		defer server.Close()
+		go func() {
+			if _, err := io.CopyN(client, server, cmp.Or(limit.Load(), math.MaxInt64)); err != nil {
+				client.Close()
+			}
+		}()
+		_, _ = io.Copy(server, client) // until either side has closed
+	}
+	go func() {
+		for client, err := listener.Accept(); err == nil; client, err = listener.Accept() {
+			go forward(client)
+		}
+	}()
+	return strings.Replace(database, u.Host, listener.Addr().String(), 1)
+}
+
+func TestTransactionThatOutlastsAnInvocation(t *testing.T) {
+	tier.Integration(t)
+	t.Parallel()
+	db := servertest.StartPostgres(t).Database(t)
+	db.Exec("create table t (id int primary key, note text); insert into t values (0, 'first')")
+	var limit atomic.Int64
+	urls := map[string]string{"slow": stallingProxy(t, db.URL, &limit), "direct": db.URL}
+	job := func() *sabot.Job {
+		return sqljob.Parse("j.sql", `
+			create table t with (connector = 'postgres', url = '${slow}', table = 't', create = true);
+			create table result (primary key (n)) with (connector = 'postgres', url = '${direct}', table = 'result',
+				create = true);
+			insert into result select count(note) n from t`, urls, all.Connectors()...)
+	}
+	options := run.Options{Store: fault.Shared(mem.New())}
+	if _, err := run.Invoke(t.Context(), job(), options); err != nil {
+		t.Fatal(err)
+	}
+
+	db.Exec("insert into t select generate_series(1, 20000), repeat('x', 100)")
+	limit.Store(2 << 20)
+	var failure error
+	tier.Wait(t, "an invocation to fail", func() bool {
+		ctx, cancel := context.WithTimeout(t.Context(), 13*time.Second)
+		defer cancel()
+		_, failure = run.Invoke(ctx, job(), options)
+		return failure != nil
+	})
+	const advice = "run the job once with sabot run --until-idle --take-over"
+	if !strings.Contains(failure.Error(), advice) {
+		t.Fatalf("got %v, want the remedy", failure)
+	}
+
+	limit.Store(0)
+	options.UntilIdle, options.TakeOver = true, true
+	if _, err := run.Run(t.Context(), job(), options); err != nil {
+		t.Fatal(err)
+	}
+	if n := db.Int("table result"); n != 20001 {
+		t.Errorf("the job has counted %d rows, want 20001", n)
 	}
 }

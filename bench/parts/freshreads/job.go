@@ -70,7 +70,7 @@ func (j *job) runContinuously(ctx context.Context) (stop func() error, _ error) 
 		return nil
 	}
 	for len(ended) == 0 {
-		leader, err := lease.Leader(ctx, j.bucket, "bench/")
+		leader, err := lease.Leader(ctx, j.bucket, "bench/", time.Now())
 		if leader.Owner != "" {
 			break
 		}

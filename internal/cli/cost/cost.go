@@ -13,9 +13,9 @@ import (
 
 // Bucket requests per Lambda invocation, as verified by TestRequestsOfInvocations.
 const (
-	InvocationReads  = 4 // the manifest, its backup, a requested repair and the state
+	InvocationReads  = 5 // the lease, the manifest, its backup, the requests and the state
 	InvocationWrites = 5 // the pack, and the manifest and its backup both before and after publishing
-	IdleReads        = 2 // the manifest and a requested repair
+	IdleReads        = 3 // the lease, the manifest and the requests
 )
 
 const (

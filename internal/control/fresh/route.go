@@ -24,8 +24,10 @@ const (
 	addressPatience = 300 * time.Millisecond
 	// searchInterval is the longest pause between two looks at the lease.
 	searchInterval = 200 * time.Millisecond
-	// wakeLifetime is how long the client wakes a function without looking at the lease again. An
-	// invocation would fence a process that has taken the job over.
+	// leasedInterval replaces it while an invocation holds the lease, which may last for minutes.
+	leasedInterval = time.Second
+	// wakeLifetime is how long the client wakes a function without looking at the lease again. A
+	// process may have taken the job over.
 	wakeLifetime = 5 * time.Second
 )
 
@@ -104,6 +106,8 @@ func (j *job) callAt(at health.Location, r request) (Reply, error) {
 	// Lambda.
 	isAbandoned := c.loss != nil && c.loss.nonce == at.Leader.Nonce && now.Sub(c.loss.since) > c.loss.patience
 	switch {
+	case at.Wake != "" && at.Leader.IsInvocation: // another invocation would be billed for nothing
+		return j.retryAfter(leasedInterval, "its function is still running"), nil
 	case at.Wake != "" && (!hasLeader || isAbandoned):
 		c.location.Leader.Owner = ""
 		return j.wake(at.Wake)
@@ -114,7 +118,7 @@ func (j *job) callAt(at health.Location, r request) (Reply, error) {
 		return j.search("its leader has stopped responding"), nil
 	case at.Failure != nil:
 		return Reply{}, j.failed(at.Failure.Cause())
-	case at.Invoked:
+	case at.Invoked, at.Leader.IsInvocation:
 		return Reply{}, unreachable(j.name, "runs as a function that cannot be woken", "")
 	case c.loss != nil && now.Sub(c.loss.since) < restartPatience: // a standby may be about to take the free lease
 		return j.search("it has no leader"), nil

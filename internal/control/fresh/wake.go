@@ -32,7 +32,7 @@ type function struct {
 }
 
 // wake invokes the job's function, and waits for the end of the invocation even if all readers give
-// up. Another invocation would only be throttled, or fence this one.
+// up. Another invocation would only be throttled, or end as busy.
 func (j *job) wake(arn string) (Reply, error) {
 	ctx, f := j.client.life, &j.caller.function
 	if err := f.open(ctx, arn); err != nil {

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 )
 
 const testAlias = "arn:aws:lambda:eu-north-1:123456789012:function:shop:wake"
@@ -73,5 +74,16 @@ func TestWakeFailures(t *testing.T) {
 	r.wantUnreachable("is not the ARN of an alias")
 	if n := invocations.Load(); n != 2+maxCrashes {
 		t.Errorf("there were %d invocations", n)
+	}
+}
+
+func TestWakeWaitsWhileAnInvocationHoldsTheLease(t *testing.T) {
+	r := newRig(t)
+	r.deploy()
+	expires := time.Now().Add(time.Minute)
+	r.put("LEASE", fmt.Sprintf(`{"nonce": "a", "lease_ms": 60000, "expires": %q}`, expires.Format(time.RFC3339Nano)))
+	r.wantEpoch(r.begin(t.Context(), Options{}), 2)
+	if r.clock.Now().Before(expires) {
+		t.Error("the function was invoked before the lease had expired")
 	}
 }

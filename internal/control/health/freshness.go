@@ -71,7 +71,7 @@ func (l Log) Activity(ctx context.Context, manifest *pb.Manifest) State {
 	return l.activity(manifest, leader, p)
 }
 
-// IsInvoked reports whether a function has recently run the job. Functions take no lease, and they leave a
+// IsInvoked reports whether a function has recently run the job. Between invocations, it leaves a
 // sign of life only if the job has views or mirrors.
 func (l Log) IsInvoked(ctx context.Context, manifest *pb.Manifest) (bool, error) {
 	p, err := l.readPulse(ctx, manifest)
@@ -80,10 +80,10 @@ func (l Log) IsInvoked(ctx context.Context, manifest *pb.Manifest) (bool, error)
 
 func (l Log) activity(manifest *pb.Manifest, leader objstore.Leader, p pulse) State {
 	now := l.Store.Clock.Now()
-	// Invocations take no lease, and neither does a process that has the bucket to itself.
+	// A process that has the bucket to itself takes no lease.
 	mayRun := leader.Owner != "" || l.Store.Bucket.Limits().Private
 	switch {
-	case leader.Alive, p.isRecent(now) && p.Invocation, p.isRecent(now) && !p.Ended && mayRun:
+	case leader.Alive, leader.IsInvocation, p.isRecent(now) && p.Invocation, p.isRecent(now) && !p.Ended && mayRun:
 		return Running
 	case leader.Owner == "":
 		return Stopped

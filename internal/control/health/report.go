@@ -71,7 +71,7 @@ func (l Log) Leader(ctx context.Context) (objstore.Leader, error) {
 	if r := objstore.LeaderReaderOf(l.Store.Bucket); r != nil {
 		return r.Leader(ctx, l.Store.Paths.Prefix())
 	}
-	return lease.Leader(ctx, l.Store.Bucket, l.Store.Paths.Prefix())
+	return lease.Leader(ctx, l.Store.Bucket, l.Store.Paths.Prefix(), l.Store.Clock.Now())
 }
 
 // Report combines the job's current manifest with its stored failures and its lease.

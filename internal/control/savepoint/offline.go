@@ -53,7 +53,12 @@ func (o Offline) lock(ctx context.Context, f func(checkpoint.Store) error) error
 		return err
 	}
 	if !o.Bucket.Limits().Private {
-		leader, err := lease.LockerOf(o.Bucket, o.Clock).Lead(ctx, s.Paths.Prefix(), leaseTime, false)
+		locker := lease.LockerOf(o.Bucket, o.Clock)
+		leader, err := locker.Lead(ctx, s.Paths.Prefix(), leaseTime, false)
+		// An invocation takes no commands, and a busy function may never pause. Its schedule resumes the job.
+		if held, ok := errors.AsType[*objstore.HeldError](err); ok && held.IsInvocation {
+			leader, err = locker.Lead(ctx, s.Paths.Prefix(), leaseTime, true)
+		}
 		if held := (*objstore.HeldError)(nil); errors.As(err, &held) {
 			return base.WithKind(base.Fenced,
 				fmt.Errorf("job %s: %w; pass the address of its coordinator with --coordinator, or stop the job first; "+

@@ -19,7 +19,11 @@ func (h *Holder) acquire(ctx context.Context, force bool) error {
 	}
 	// This process may already own the lease, if an earlier write succeeded but its response was
 	// lost.
-	if !seen.Free && !force && seen.Nonce != h.rec.Nonce {
+	isTaken := !seen.Free && seen.Nonce != h.rec.Nonce && !seen.hasExpired(h.Clock.Now())
+	if isTaken && !force {
+		if h.Invocation && seen.isOfInvocation() {
+			return held(seen)
+		}
 		if v, err = h.wait(ctx, seen, v); err != nil {
 			return err
 		}
@@ -38,7 +42,7 @@ func (h *Holder) acquire(ctx context.Context, force bool) error {
 }
 
 func held(r record) error {
-	return &objstore.HeldError{Owner: r.Owner, Since: r.Since, Addrs: r.Addrs}
+	return &objstore.HeldError{Owner: r.Owner, Since: r.Since, Addrs: r.Addrs, IsInvocation: r.isOfInvocation()}
 }
 
 // wait blocks until the holder is presumed dead, and returns the version of LEASE to replace. If

@@ -91,15 +91,34 @@ func (h *Holder) standbys() (waiting, silent bool) {
 	return waiting, silent
 }
 
-// run renews the lease while a standby polls the bucket, until the lease is lost or released.
-// Errors are retried indefinitely, which is safe because commits are fenced by terms.
-func (h *Holder) run() {
+// untilReleased returns a context that Release cancels.
+func (h *Holder) untilReleased() context.Context {
 	ctx, cancel := context.WithCancel(context.Background())
-	defer cancel()
 	go func() {
 		<-h.stop
 		cancel()
 	}()
+	return ctx
+}
+
+// keepRenewing replaces run for an invocation.
+func (h *Holder) keepRenewing() {
+	ctx := h.untilReleased()
+	for h.Clock.Sleep(ctx, h.every) == nil {
+		attempt, cancel := context.WithTimeout(ctx, h.every)
+		isLost := errors.Is(h.renewPersistently(attempt, h.every), objstore.ErrPrecondition) && h.taken(attempt)
+		cancel()
+		if isLost {
+			close(h.lost)
+			return
+		}
+	}
+}
+
+// run renews the lease while a standby polls the bucket, until the lease is lost or released.
+// Errors are retried indefinitely, which is safe because commits are fenced by terms.
+func (h *Holder) run() {
+	ctx := h.untilReleased()
 	polled, seen := h.Clock.Now(), h.registration // ignore this process's own registration
 	next, due := idlePoll, false                  // due: LEASE is out of date
 	for {
@@ -190,9 +209,14 @@ func (h *Holder) Release() error {
 		default:
 		}
 		h.rec.Free = true
-		ctx, cancel := context.WithTimeout(context.Background(), idlePoll)
+		// An invocation needs the other half of its time to return.
+		ctx, cancel := context.WithTimeout(context.Background(), h.within(2*idlePoll)/2)
 		defer cancel()
-		if err = h.renewPersistently(ctx, 0); errors.Is(err, objstore.ErrPrecondition) {
+		err = h.renewPersistently(ctx, 0)
+		if errors.Is(err, objstore.ErrPrecondition) && !h.taken(ctx) { // a canceled renewal has arrived
+			err = h.renewPersistently(ctx, 0)
+		}
+		if errors.Is(err, objstore.ErrPrecondition) {
 			err = nil // another process has the lease
 		}
 	})

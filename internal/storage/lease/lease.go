@@ -18,6 +18,9 @@
 // A holder that loses access to the bucket stops acknowledging pings, so that a standby can take
 // over. If a standby stops pinging, the holder polls STANDBY at the short interval.
 //
+// An invocation is billed for its time, so it cannot wait to see whether another one is alive. It
+// therefore renews all the time, and records when its lease expires. One read then decides.
+//
 // A standby waits through an outage of any length. If it gave up, a failure of both the store and
 // the leader would leave nobody to take over.
 package lease
@@ -70,6 +73,16 @@ type record struct {
 	Addrs   []string  `json:"addrs,omitempty"`    // where the holder accepts pings
 	Sync    []string  `json:"sync,omitempty"`     // where the holder accepts syncs
 	Free    bool      `json:"free,omitempty"`
+	Expires time.Time `json:"expires,omitzero"` // set only by an invocation
+}
+
+func (r record) isOfInvocation() bool { return !r.Expires.IsZero() }
+
+// hasExpired reports whether an invocation has failed to renew the lease. If the expiry is too far
+// away, the clock of its writer was ahead, which must not block the job until then.
+func (r record) hasExpired(now time.Time) bool {
+	left := r.Expires.Sub(now)
+	return r.isOfInvocation() && (left <= 0 || left > 2*time.Duration(r.Lease)*time.Millisecond)
 }
 
 // Locker implements objstore.Locker on any bucket. It is not safe for concurrent use.
@@ -89,6 +102,9 @@ type Locker struct {
 	Log   *slog.Logger // may be nil
 	// SyncAddrs becomes objstore.Leader.SyncAddrs.
 	SyncAddrs []string
+	// Invocation makes the lease expire unless it is renewed, and at Deadline unless that is zero.
+	Invocation bool
+	Deadline   time.Time
 
 	name string // identifies this process among the standbys
 	// nonce identifies the next leadership. It is reused across attempts, because a delayed write
@@ -151,6 +167,9 @@ func (l *Locker) Lead(
 			Sync:  l.SyncAddrs,
 		},
 	}
+	if l.Invocation {
+		h.rec.Owner = "an invocation on " + host
+	}
 	if err := h.acquire(ctx, force); err != nil {
 		if held := (*objstore.HeldError)(nil); errors.As(err, &held) && l.Alive != nil {
 			l.Alive()
@@ -159,13 +178,17 @@ func (l *Locker) Lead(
 	}
 	// The next leadership needs a new nonce, or it could take this lease without waiting.
 	l.nonce = ""
-	h.wg.Go(h.run)
+	if l.Invocation {
+		h.wg.Go(h.keepRenewing)
+	} else {
+		h.wg.Go(h.run)
+	}
 	return h, nil
 }
 
-// Leader returns the holder of a job's lease. Renewal is lazy, so the holder may have died long
+// Leader returns the holder of a job's lease. A process renews lazily, so it may have died long
 // ago.
-func Leader(ctx context.Context, b objstore.Bucket, prefix string) (objstore.Leader, error) {
+func Leader(ctx context.Context, b objstore.Bucket, prefix string, now time.Time) (objstore.Leader, error) {
 	body, _, err := b.Get(ctx, strings.TrimSuffix(prefix, "/")+"/LEASE")
 	if errors.Is(err, objstore.ErrNotFound) {
 		return objstore.Leader{}, nil
@@ -177,8 +200,11 @@ func Leader(ctx context.Context, b objstore.Bucket, prefix string) (objstore.Lea
 	if err := json.Unmarshal(body, &r); err != nil {
 		return objstore.Leader{}, base.WithKind(base.Corrupt, fmt.Errorf("read the lease: %w", err))
 	}
-	if r.Free {
+	if r.Free || r.hasExpired(now) {
 		return objstore.Leader{}, nil
+	}
+	if r.isOfInvocation() {
+		return objstore.Leader{IsInvocation: true}, nil
 	}
 	// A holder that accepts pings does not record its standbys. Any other renews more often for them.
 	mayHaveStandby := len(r.Addrs) > 0 || r.Every != idlePoll.Milliseconds()
@@ -230,6 +256,10 @@ func (h *Holder) renewPersistently(ctx context.Context, every time.Duration) err
 func (h *Holder) renew(ctx context.Context, every time.Duration) error {
 	h.rec.Renewed++
 	h.rec.Every = every.Milliseconds()
+	if h.Invocation {
+		h.rec.Every = h.every.Milliseconds()
+		h.rec.Expires = h.Clock.Now().Add(h.within(h.lease)).UTC()
+	}
 	body, err := json.Marshal(h.rec)
 	if err != nil {
 		return fmt.Errorf("encode the lease: %w", err)
@@ -259,4 +289,12 @@ func (h *Holder) renew(ctx context.Context, every time.Duration) error {
 		return fmt.Errorf("take the lease: %w", err)
 	}
 	return fmt.Errorf("take the lease: %w", objstore.ErrPrecondition)
+}
+
+// within shortens a duration so that it ends by the deadline, if there is one.
+func (l *Locker) within(d time.Duration) time.Duration {
+	if l.Deadline.IsZero() {
+		return d
+	}
+	return min(d, time.Until(l.Deadline))
 }

@@ -289,7 +289,7 @@ func TestAFailedWriteOfTheLeaseIsRepeated(t *testing.T) {
 		if err := held.Release(); err != nil {
 			t.Fatal(err)
 		}
-		if leader, err := lease.Leader(t.Context(), b, "job"); err != nil || leader.Owner != "" {
+		if leader, err := lease.Leader(t.Context(), b, "job", time.Now()); err != nil || leader.Owner != "" {
 			t.Errorf("the lease belongs to %q, %v, want it released", leader.Owner, err)
 		}
 	})

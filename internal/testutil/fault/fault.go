@@ -261,3 +261,14 @@ func (b *Bucket) Limits() objstore.Limits { return b.under.Limits() }
 
 // Close implements objstore.Bucket.
 func (b *Bucket) Close() error { return b.under.Close() }
+
+// Shared returns b as a bucket that other processes can reach, so that jobs take a lease on it.
+func Shared(b objstore.Bucket) objstore.Bucket { return shared{b} }
+
+type shared struct{ objstore.Bucket }
+
+func (s shared) Limits() objstore.Limits {
+	limits := s.Bucket.Limits()
+	limits.Private = false
+	return limits
+}

@@ -101,7 +101,7 @@ resource "aws_lambda_function" "job" {
   timeout          = var.timeout
   kms_key_arn      = var.kms_key
 
-  # If invocations overlap, the first to commit continues and the others return.
+  # If invocations overlap, one holds the job's lease and the others return.
   reserved_concurrent_executions = var.reserve ? 1 : -1
 
   ephemeral_storage {

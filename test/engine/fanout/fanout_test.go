@@ -276,6 +276,7 @@ func TestMovesBetweenTasksAndProcess(t *testing.T) {
 func TestLaterInvocationsYield(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, windows)
+		r.options.Store = fault.Shared(r.bucket)
 		var calls atomic.Int64
 		res := r.invoke(timeout, func(ctx context.Context, payload []byte) ([]byte, error) {
 			if calls.Add(1)%10 == 0 {

@@ -23,10 +23,13 @@ import (
 	"github.com/sabot-stream/sabot/run"
 )
 
-// A busy invocation sends nine requests to the job's bucket, and an idle one reads the manifest and looks for a
-// repair. Estimates of costs rely on these numbers.
-func TestRequestsOfInvocations(t *testing.T) {
-	bucket := fault.Wrap(mem.New(), nil)
+// A busy invocation sends ten requests to the job's bucket, and an idle one reads the lease, the manifest and the
+// requests. Estimates of costs rely on these numbers.
+func TestRequestsOfInvocations(t *testing.T) { synctest.Test(t, testRequestsOfInvocations) }
+
+func testRequestsOfInvocations(t *testing.T) {
+	time.Sleep(time.Until(time.Unix(1_701_000_000, 0))) // the rows are not from the future
+	bucket := fault.Wrap(fault.Shared(mem.New()), nil)
 	outputs := &resultsByOutput{of: map[connectors.OutputID][]sum{}}
 	var input days
 	var rows int64

@@ -69,7 +69,7 @@ func TestInvocationsWithFaults(t *testing.T) {
 					d.add(rows)
 					f.renew()
 					ctx, cancel := context.WithTimeout(t.Context(), time.Duration(500+r.IntN(10_000))*time.Millisecond)
-					res, err := run.Invoke(ctx, job(), run.Options{Store: bucket, Rate: 1000, Checkpoint: 100 * time.Millisecond, Lanes: 2})
+					res, err := run.Invoke(ctx, job(), run.Options{Store: fault.Shared(bucket), Rate: 1000, Checkpoint: 100 * time.Millisecond, Lanes: 2})
 					if ctx.Err() != nil {
 						t.Errorf("invocation %d ended after its deadline with %+v, %v", day, res, err)
 					}
