@@ -27,7 +27,8 @@ sinks:
   out: {from: in, file: {url: DIR/out, format: jsonl}}
   copy: {from: values, kafka: {brokers: [%[1]q], topic: copy, create: true}}`, addr), nil)
 	w.Expect("check", 2, `topic "in" does not exist`, "Found 1 problem")
-	client, err := kgo.NewClient(kgo.SeedBrokers(addr), kgo.DefaultProduceTopic("in"))
+	// The broker learns of a topic only some time after its creation.
+	client, err := kgo.NewClient(kgo.SeedBrokers(addr), kgo.DefaultProduceTopic("in"), kgo.UnknownTopicRetries(-1))
 	if err != nil {
 		t.Fatal(err)
 	}
