@@ -57,6 +57,7 @@ func (i Invocation) Run(ctx context.Context) (InvocationOutcome, error) {
 		return InvocationOutcome{}, err
 	}
 	defer h.close()
+	go func() { stop(h.watchOutages(ctx, nil)) }() // A request of the start may hang too.
 	admission, tenure := admit(ctx, h, i.Lease, stop)
 	defer tenure.release()
 	starter := newStarter(h, i.Coordination, patience{limitFirstResponse: true, limitOutage: true})

@@ -115,7 +115,9 @@ func (l *leader) run(ctx context.Context, t term, companions ...func(context.Con
 	stop(nil)
 	running.Wait()
 	l.starter.endTerm(t.driver.Replan())
-	err = l.starter.rootCause(ctx, t.start.StartsOver, t.start.Last.Version, last, err)
+	if cause == nil {
+		err = l.starter.rootCause(ctx, t.start.StartsOver, t.start.Last.Version, last, err)
+	}
 
 	outcome := l.starter.outcome(t.start.Plan, last)
 	switch {

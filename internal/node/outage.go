@@ -31,7 +31,7 @@ func outageError(subject, cause string) error {
 		"continues from the last checkpoint", subject, MaxOutage, cause))
 }
 
-// watchOutages polls longOutage until ctx is canceled.
+// watchOutages polls longOutage until ctx is canceled. Without a driver, it watches only the bucket.
 func (h *host) watchOutages(ctx context.Context, driver *coord.Driver) error {
 	for h.Clock.Sleep(ctx, time.Second) == nil {
 		if err := h.longOutage(ctx, driver); err != nil {
@@ -45,6 +45,9 @@ func (h *host) watchOutages(ctx context.Context, driver *coord.Driver) error {
 func (h *host) longOutage(ctx context.Context, driver *coord.Driver) error {
 	if cause, lasts := h.activity.watch.Outage(h.Clock.Now()); lasts >= MaxOutage {
 		return outageError("the bucket", cause)
+	}
+	if driver == nil {
+		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
