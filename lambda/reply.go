@@ -108,7 +108,7 @@ func replyOf(res run.Result) Reply {
 }
 
 // record logs the reply and the invocation's error, if any, in CloudWatch's embedded metric format.
-// An invocation that lost the job to another process reports metrics only if it committed dropped rows.
+// An invocation that lost the job to another process reports only a stall, unless it committed dropped rows.
 // wanted names the optional metrics. The others are plain fields of the log, which cost nothing.
 func (r Reply) record(to io.Writer, job string, wanted []string, slowSinks map[string]time.Duration,
 	failure error) error {
@@ -128,6 +128,9 @@ func (r Reply) record(to io.Writer, job string, wanted []string, slowSinks map[s
 			DamagedObjects: r.DamagedObjects,
 			Retained:       cloudwatch.Retained{Bytes: r.RetainedLogBytes, Percent: r.RetainedLogPercent},
 		}.Metrics()
+	}
+	if metrics == nil && r.StalledSeconds > 0 { // the other process may crash before it reports anything
+		metrics = []cloudwatch.Metric{{Name: "StalledSeconds", Unit: "Seconds", Value: r.StalledSeconds}}
 	}
 	if r.Why != run.InvocationBusy && failure == nil { // otherwise the lag is unknown
 		metrics = append(metrics, cloudwatch.Metric{Name: "LagSeconds", Unit: "Seconds", Value: r.LagSeconds})

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/storage/lease"
 	"github.com/sabot-stream/sabot/objstore"
@@ -27,9 +28,10 @@ type admission struct {
 	locker objstore.Locker
 	lease  time.Duration
 
-	decided   chan struct{} // closed once the next two fields are set
+	decided   chan struct{} // closed once the next three fields are set
 	refusal   error
-	hasWaited bool // for the previous leader, which may have committed meanwhile
+	hasWaited bool             // for the previous leader, which may have committed meanwhile
+	holder    lease.Invocation // that has caused the refusal, if any
 
 	deposed chan struct{} // closed if another process has the lease after all
 }
@@ -66,6 +68,19 @@ func admit(ctx context.Context, h *host, length time.Duration, stop context.Canc
 func (a *admission) await() error {
 	<-a.decided
 	return a.refusal
+}
+
+// stalled returns how long the job has been failing under the process that has caused the refusal.
+// Invocations that keep crashing cannot report that themselves. The manifest may be nil.
+func (a *admission) stalled(manifest *pb.Manifest) time.Duration {
+	since := a.holder.CrashingSince
+	if us := manifest.GetFailingSinceUs(); us != 0 {
+		since = time.UnixMicro(us)
+	}
+	if since.IsZero() {
+		return 0
+	}
+	return a.host.Clock.Now().Sub(since)
 }
 
 // hold takes the lease when that is due, and keeps it until released is closed. It returns an error
@@ -110,13 +125,16 @@ func (a *admission) enter(ctx context.Context) (objstore.Leadership, error) {
 	}
 	reading, cancel := context.WithTimeout(ctx, firstResponseTimeout)
 	defer cancel()
-	leader, err := lease.Leader(reading, store.Bucket, store.Paths.Prefix(), a.host.Clock.Now())
+	leader, holder, err := lease.Read(reading, store.Bucket, store.Paths.Prefix(), a.host.Clock.Now())
 	switch {
 	case err != nil: // Safety does not depend on the lease, and the start reports an outage.
 		a.host.Log.Info("could not read the lease", "error", err)
 	case leader.IsInvocation:
+		a.holder = holder
 		return nil, base.WithKind(base.Fenced, fmt.Errorf("job %q: another invocation is running it", a.host.Job.Name))
-	case leader.Owner != "": // A process renews its lease only on request, so it may have died long ago.
+	case leader.Owner != "", holder.HasCrashed:
+		// A process renews its lease only on request, so it may have died long ago. After a crash,
+		// even a short invocation takes the lease, because its release ends the series of crashes.
 		var lock objstore.Leadership
 		retrier := retrier{patience: patience{limitOutage: true}, process: a.host.Process}
 		err := retrier.retry(ctx, func() (err error) {

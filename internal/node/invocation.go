@@ -13,7 +13,7 @@ import (
 )
 
 // Invocation runs a job until it has caught up with its input or the deadline of its context is
-// near. If another process runs the job, it ends at once with a Fenced error.
+// near. If another process runs the job, it ends with a Fenced error.
 type Invocation struct {
 	Process
 	Coordination // Flags.UntilIdle must be set
@@ -89,7 +89,7 @@ func (i Invocation) Run(ctx context.Context) (InvocationOutcome, error) {
 		after, cancel := recorder.afterRun(ctx)
 		defer cancel()
 		if err = answers.finish(after, outcome, err); err == ErrDeadline { // otherwise it has failed already
-			err = cmp.Or(checkProgress(starter.found, outcome, deadline), err)
+			err = cmp.Or(checkProgress(starter, outcome, deadline), err)
 		}
 		return outcome, err
 	})

@@ -26,9 +26,11 @@ func restartLimit(untilIdle bool) time.Duration {
 	return 0
 }
 
+// errOutage ends the message of each outageError.
+var errOutage = errors.New("nothing is lost, and the next run continues from the last checkpoint")
+
 func outageError(subject, cause string) error {
-	return base.WithKind(base.Retry, fmt.Errorf("%s has been failing for %s: %s; nothing is lost, and the next run "+
-		"continues from the last checkpoint", subject, MaxOutage, cause))
+	return base.WithKind(base.Retry, fmt.Errorf("%s has been failing for %s: %s; %w", subject, MaxOutage, cause, errOutage))
 }
 
 // watchOutages polls longOutage until ctx is canceled. Without a driver, it watches only the bucket.

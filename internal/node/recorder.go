@@ -101,7 +101,7 @@ func (r *recorder) ownTerm() uint64 {
 	if d := r.host.activity.driver.Load(); d != nil && d.Manifest() != nil {
 		return d.Manifest().Term
 	}
-	if r.flags.Invocation {
+	if a := r.starter.admission; a != nil && a.await() == nil {
 		return anyTerm
 	}
 	return 0
@@ -114,7 +114,7 @@ func (r *recorder) failureOf(ctx context.Context, err error) *pb.Incident {
 	switch {
 	case errors.Is(err, ErrDeadline) && !started:
 		err = fmt.Errorf("the job could not start: %w", errors.Join(err, r.starter.retrier.last))
-	case err == nil, err == context.Cause(ctx), noInput && r.flags.Invocation:
+	case err == nil, err == context.Cause(ctx) && !errors.Is(err, errOutage), noInput && r.flags.Invocation:
 		return nil
 	case r.starter.next.Own.StartOver && !started:
 		return nil // the existing run is unaffected, and the user may have declined

@@ -9,14 +9,14 @@ import (
 	"github.com/sabot-stream/sabot/internal/base"
 )
 
-// minStandstill is the shortest invocation whose lack of progress counts as a failure.
-const minStandstill = 10 * time.Second
+// minStandstill is the shortest time without progress that counts as a failure.
+const minStandstill = 5 * time.Second
 
 // checkProgress returns an error if an invocation has reached its deadline without reading any of
 // the input that waits. A database sends a transaction from its beginning to each new connection,
-// so the next invocation would get no further. first is the manifest that the invocation has found.
-func checkProgress(first *pb.Manifest, o Outcome, d *deadline) error {
-	last, took := o.Manifest, time.Since(d.began)
+// so the next invocation would get no further.
+func checkProgress(s *starter, o Outcome, d *deadline) error {
+	first, last, took := s.found, o.Manifest, time.Since(s.foundAt)
 	if first == nil || last == nil || took < minStandstill {
 		return nil
 	}

@@ -39,6 +39,7 @@ type starter struct {
 	next         startup.Attempt // with which the next start begins
 	first        *counts         // at the first start that succeeded; nil until then
 	found        *pb.Manifest    // the manifest from which that start has resumed; may be nil
+	foundAt      time.Time       // when that start has ended
 	failingSince time.Time       // from the manifest that a start has found; zero if the job was healthy
 	isNew        bool            // the latest start has found no manifest
 }
@@ -108,7 +109,7 @@ func (s *starter) start(ctx context.Context, t tenure) (start startup.Start, bef
 	}
 	s.first = new(countsOf(start.Manifest))
 	if s.flags.Invocation { // A process would keep it in memory for good.
-		s.found = start.Last.Manifest
+		s.found, s.foundAt = start.Last.Manifest, time.Now()
 	}
 	if t.predecessor != "" {
 		killed := checkpoint.NewIncident(pb.Incident_KILLED, "", t.predecessor, s.host.Clock.Now())
@@ -122,9 +123,7 @@ func (s *starter) try(ctx context.Context) (start startup.Start, before Outcome,
 	if a := s.admission; a != nil && s.first == nil {
 		if refusal := a.await(); refusal != nil {
 			before = s.outcome(s.env.Job.Outline, head.Manifest)
-			if us := head.Manifest.GetFailingSinceUs(); us != 0 {
-				before.Stalled = s.host.Clock.Now().Sub(time.UnixMicro(us))
-			}
+			before.Stalled = a.stalled(head.Manifest)
 			return start, before, refusal
 		}
 		if a.hasWaited {
@@ -146,7 +145,7 @@ func (s *starter) try(ctx context.Context) (start startup.Start, before Outcome,
 		attempt.Failed = nil // another invocation has run since, perhaps with another plan
 	}
 	d, start, err := startup.Begin(ctx, s.env, s.flags, attempt, head)
-	if inbox := connectors.InboxFrom(ctx); inbox != nil && (err == nil || errors.Is(err, connectors.ErrNoInput)) {
+	if inbox := connectors.InboxFrom(ctx); inbox != nil && err == nil {
 		inbox.MarkOffered()
 	}
 	_, preparing := errors.AsType[*startup.ConnectorError](err)

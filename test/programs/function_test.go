@@ -14,6 +14,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -265,7 +266,8 @@ func TestRequestsOfFunction(t *testing.T) {
 		}
 		mu.Lock()
 		defer mu.Unlock()
-		return calls
+		// The requests for the lease depend on the duration. TestRequestsOfInvocations counts them in virtual time.
+		return slices.DeleteFunc(calls, func(call string) bool { return strings.Contains(call, "/LEASE") })
 	}
 	take()
 	for n := range int64(4) {

@@ -127,7 +127,8 @@ func (s *stack) gateway() http.HandlerFunc {
 		ErrorLog: log.New(io.Discard, "", 0),
 	}
 	return func(w http.ResponseWriter, r *http.Request) {
-		if r.Method == http.MethodPut && strings.HasPrefix(r.URL.Path, "/shop/jobs/") {
+		isState := strings.HasPrefix(r.URL.Path, "/shop/jobs/") && !strings.HasSuffix(r.URL.Path, "/LEASE")
+		if r.Method == http.MethodPut && isState {
 			if fault := s.beforeWrite.Swap(nil); fault != nil {
 				(*fault)()
 			}

@@ -45,6 +45,9 @@ func (o Offline) lead(ctx context.Context, f func(t *term) error) error {
 	})
 }
 
+// invocationGrace is how long an invocation with the default lease may commit after it has lost it.
+const invocationGrace = 6 * time.Second
+
 // lock calls f while this process holds the job's lock or lease.
 func (o Offline) lock(ctx context.Context, f func(checkpoint.Store) error) error {
 	s := store(o.Bucket, o.Job, o.Clock)
@@ -57,7 +60,9 @@ func (o Offline) lock(ctx context.Context, f func(checkpoint.Store) error) error
 		leader, err := locker.Lead(ctx, s.Paths.Prefix(), leaseTime, false)
 		// An invocation takes no commands, and a busy function may never pause. Its schedule resumes the job.
 		if held, ok := errors.AsType[*objstore.HeldError](err); ok && held.IsInvocation {
-			leader, err = locker.Lead(ctx, s.Paths.Prefix(), leaseTime, true)
+			if leader, err = locker.Lead(ctx, s.Paths.Prefix(), leaseTime, true); err == nil {
+				_ = o.Clock.Sleep(ctx, invocationGrace) // f notices a cancellation
+			}
 		}
 		if held := (*objstore.HeldError)(nil); errors.As(err, &held) {
 			return base.WithKind(base.Fenced,

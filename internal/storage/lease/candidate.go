@@ -1,6 +1,7 @@
 package lease
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -27,6 +28,9 @@ func (h *Holder) acquire(ctx context.Context, force bool) error {
 		if v, err = h.wait(ctx, seen, v); err != nil {
 			return err
 		}
+	}
+	if !seen.Free && seen.hasExpired(h.Clock.Now()) {
+		h.rec.Crashes, h.rec.FirstCrash = seen.Crashes+1, cmp.Or(seen.FirstCrash, seen.Expires)
 	}
 	h.version = v
 	err = h.renewPersistently(ctx, idlePoll)
@@ -169,6 +173,9 @@ func (h *Holder) watch(ctx context.Context, seen record, v objstore.Version) (ob
 		return "", err
 	}
 	step, grace := max(h.every, time.Duration(seen.Lease)*time.Millisecond/renewalsPerLease), time.Duration(0)
+	if h.Invocation && seen.Lease > 0 { // its own lease is longer, and its wait is billed
+		step = time.Duration(seen.Lease) * time.Millisecond / renewalsPerLease
+	}
 	if !h.answered.within(seen.Nonce, h.Clock.Now(), standbyTTL/2*h.every) {
 		// The holder has not seen this standby yet, and may still be polling at the idle interval.
 		grace = max(0, time.Duration(seen.Every)*time.Millisecond-step)

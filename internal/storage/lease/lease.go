@@ -74,6 +74,10 @@ type record struct {
 	Sync    []string  `json:"sync,omitempty"`     // where the holder accepts syncs
 	Free    bool      `json:"free,omitempty"`
 	Expires time.Time `json:"expires,omitzero"` // set only by an invocation
+
+	// Crashes counts the consecutive invocations before this holder that have let the lease expire.
+	Crashes    int       `json:"crashes,omitempty"`
+	FirstCrash time.Time `json:"first_crash,omitzero"`
 }
 
 func (r record) isOfInvocation() bool { return !r.Expires.IsZero() }
@@ -189,27 +193,44 @@ func (l *Locker) Lead(
 // Leader returns the holder of a job's lease. A process renews lazily, so it may have died long
 // ago.
 func Leader(ctx context.Context, b objstore.Bucket, prefix string, now time.Time) (objstore.Leader, error) {
+	leader, _, err := Read(ctx, b, prefix, now)
+	return leader, err
+}
+
+// Invocation describes an invocation that has taken the lease and has not released it.
+type Invocation struct {
+	HasCrashed    bool      // its lease has expired
+	CrashingSince time.Time // zero unless at least its two predecessors have crashed
+}
+
+// Read is like Leader, but also describes the last holder if that is an invocation.
+func Read(ctx context.Context, b objstore.Bucket, prefix string, now time.Time) (
+	leader objstore.Leader, last Invocation, err error) {
 	body, _, err := b.Get(ctx, strings.TrimSuffix(prefix, "/")+"/LEASE")
 	if errors.Is(err, objstore.ErrNotFound) {
-		return objstore.Leader{}, nil
+		return leader, last, nil
 	}
 	if err != nil {
-		return objstore.Leader{}, fmt.Errorf("read the lease: %w", err)
+		return leader, last, fmt.Errorf("read the lease: %w", err)
 	}
 	var r record
 	if err := json.Unmarshal(body, &r); err != nil {
-		return objstore.Leader{}, base.WithKind(base.Corrupt, fmt.Errorf("read the lease: %w", err))
+		return leader, last, base.WithKind(base.Corrupt, fmt.Errorf("read the lease: %w", err))
 	}
-	if r.Free || r.hasExpired(now) {
-		return objstore.Leader{}, nil
+	if r.Free {
+		return leader, last, nil
 	}
 	if r.isOfInvocation() {
-		return objstore.Leader{IsInvocation: true}, nil
+		last.HasCrashed = r.hasExpired(now)
+		if r.Crashes > 1 {
+			last.CrashingSince = r.FirstCrash
+		}
+		return objstore.Leader{IsInvocation: !last.HasCrashed}, last, nil
 	}
 	// A holder that accepts pings does not record its standbys. Any other renews more often for them.
 	mayHaveStandby := len(r.Addrs) > 0 || r.Every != idlePoll.Milliseconds()
 	return objstore.Leader{Owner: r.Owner, Addrs: r.Addrs, SyncAddrs: r.Sync, Nonce: r.Nonce,
-		MayHaveStandby: mayHaveStandby}, nil
+		MayHaveStandby: mayHaveStandby}, last, nil
 }
 
 // read returns the content and version of LEASE. A missing LEASE is free and has version Absent.

@@ -156,13 +156,18 @@ func TestOneOfTwoSimultaneousInvocationsYields(t *testing.T) {
 
 func TestLeaseOfAKilledInvocationExpires(t *testing.T) {
 	withFunction(t, func(t *testing.T, f *function) {
-		mortal, abort := fault.Wrap(f.bucket, nil), make(chan struct{})
-		f.running.Go(func() { _, _ = f.invoke(run.Options{Store: mortal, Abort: abort}) }) // it is killed
-		time.Sleep(20 * time.Second)
-		mortal.Kill(errors.New("killed"))
-		close(abort)
-		f.want(run.InvocationBusy)
-		time.Sleep(15 * time.Second)
+		for crashes := range 3 {
+			mortal, abort := fault.Wrap(f.bucket, nil), make(chan struct{})
+			f.running.Go(func() { _, _ = f.invoke(run.Options{Store: mortal, Abort: abort}) }) // it is killed
+			time.Sleep(8 * time.Second)
+			mortal.Kill(errors.New("killed"))
+			close(abort)
+			res, err := f.invoke(run.Options{Store: f.bucket})
+			if isCrashLoop := crashes == 2; err != nil || res.End != run.InvocationBusy || (res.Stalled > 0) != isCrashLoop {
+				t.Errorf("after %d crashes, got %q, a stall of %s and %v", crashes, res.End, res.Stalled, err)
+			}
+			time.Sleep(15 * time.Second)
+		}
 		f.want(run.InvocationIdle)
 	})
 }
@@ -186,7 +191,7 @@ func TestInvocationYieldsOnlyToALiveProcess(t *testing.T) {
 func TestSavepointInterruptsAnInvocation(t *testing.T) {
 	withFunction(t, func(t *testing.T, f *function) {
 		f.running.Go(func() { f.want(run.InvocationBusy) })
-		time.Sleep(10300 * time.Millisecond) // between two commits
+		time.Sleep(10 * time.Second)
 		command := savepoint.Offline{Bucket: f.bucket, Job: "meters", Clock: clock.Real()}
 		if err := command.Create(t.Context(), "s1", "before"); err != nil {
 			t.Error(err)
