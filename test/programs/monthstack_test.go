@@ -25,6 +25,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/control/health"
 	"github.com/sabot-stream/sabot/internal/testutil/miniotest"
 	"github.com/sabot-stream/sabot/internal/testutil/programtest"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/internal/web"
 	"github.com/sabot-stream/sabot/lambda"
 	"github.com/sabot-stream/sabot/objstore/s3"
@@ -164,6 +165,12 @@ func (s *stack) duringOutage(text string, begin, end func()) {
 func (s *stack) catchUp() lambda.Reply {
 	s.t.Helper()
 	got, err := s.function.invoke()
+	tier.Wait(s.t, "the lease of a killed invocation to expire", func() bool {
+		if got.Why == "busy" {
+			got, err = s.function.invoke()
+		}
+		return got.Why != "busy"
+	})
 	if err != nil || got.Why != "idle" {
 		s.t.Fatalf("the invocation ended with %+v, %v", got, err)
 	}

@@ -19,6 +19,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/storage/lease"
 	"github.com/sabot-stream/sabot/internal/testutil/fault"
 	"github.com/sabot-stream/sabot/internal/testutil/runtest"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/mem"
 	"github.com/sabot-stream/sabot/run"
@@ -39,6 +40,7 @@ type function struct {
 const functionRows = 60
 
 func withFunction(t *testing.T, test func(*testing.T, *function)) {
+	tier.Integration(t)
 	synctest.Test(t, func(t *testing.T) {
 		f := &function{t: t, bucket: fault.Shared(mem.New()), output: t.TempDir(), days: days{nil}}
 		for i := range int64(functionRows) {
