@@ -217,7 +217,11 @@ func (m aws) startTask(cluster, service, program string, addrs ...string) task {
 		"0.0.0.0:8081", source, ":8081", strings.TrimPrefix(source, "127.0.0.1"),
 		"coordinator."+cluster+".internal:7070", strings.Join(addrs, ","), "0.0.0.0:5432", addrs[0])
 	env := m.assume(found.TaskDefinition.TaskRoleArn).env(m)
+	// All tasks must have the same script, so it gets their folder and port through variables.
+	env = append(env, "TASK_TMP="+tmp, "TASK_LISTEN="+local.Replace(":8081"))
+	inScript := strings.NewReplacer("'/tmp", "'${TASK_TMP}", "':8081", "'${TASK_LISTEN}")
 	for _, v := range container.Environment {
+		v.Value = inScript.Replace(v.Value)
 		env = append(env, v.Name+"="+local.Replace(v.Value))
 	}
 	for _, s := range container.Secrets {
