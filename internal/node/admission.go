@@ -12,14 +12,9 @@ import (
 	"github.com/sabot-stream/sabot/objstore"
 )
 
-const (
-	// leaseDelay is how long an invocation runs before it takes the lease. Most end sooner, and save
-	// its two writes. If two of those overlap, the first to commit fences the other.
-	leaseDelay = 2 * time.Second
-	// leasesPerExpiry makes the lease of an invocation longer than that of a process, because an
-	// invocation renews it all the time.
-	leasesPerExpiry = 3
-)
+// leaseDelay is how long an invocation runs before it takes the lease. Most end sooner, and save its
+// two writes. If two of those overlap, the first to commit fences the other.
+const leaseDelay = 2 * time.Second
 
 // admission is the election of an invocation. It runs concurrently with the start, which reads the
 // manifest meanwhile, but must await the admission before it contacts a source or a sink.
@@ -48,7 +43,6 @@ func admit(ctx context.Context, h *host, length time.Duration, stop context.Canc
 	if a.locker == nil {
 		deadline, _ := ctx.Deadline()
 		a.locker = &lease.Locker{Bucket: h.store.Bucket, Clock: h.Clock, Log: h.Log, Invocation: true, Deadline: deadline}
-		a.lease *= leasesPerExpiry
 	}
 	released, done := make(chan struct{}), make(chan struct{})
 	go func() {

@@ -46,7 +46,7 @@ func (o Offline) lead(ctx context.Context, f func(t *term) error) error {
 }
 
 // invocationGrace is how long an invocation with the default lease may commit after it has lost it.
-const invocationGrace = 6 * time.Second
+const invocationGrace = 3 * time.Second
 
 // lock calls f while this process holds the job's lock or lease.
 func (o Offline) lock(ctx context.Context, f func(checkpoint.Store) error) error {

@@ -173,9 +173,6 @@ func (h *Holder) watch(ctx context.Context, seen record, v objstore.Version) (ob
 		return "", err
 	}
 	step, grace := max(h.every, time.Duration(seen.Lease)*time.Millisecond/renewalsPerLease), time.Duration(0)
-	if h.Invocation && seen.Lease > 0 { // its own lease is longer, and its wait is billed
-		step = time.Duration(seen.Lease) * time.Millisecond / renewalsPerLease
-	}
 	if !h.answered.within(seen.Nonce, h.Clock.Now(), standbyTTL/2*h.every) {
 		// The holder has not seen this standby yet, and may still be polling at the idle interval.
 		grace = max(0, time.Duration(seen.Every)*time.Millisecond-step)

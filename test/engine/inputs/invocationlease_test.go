@@ -168,7 +168,7 @@ func TestLeaseOfAKilledInvocationExpires(t *testing.T) {
 			if isCrashLoop := crashes == 2; err != nil || res.End != run.InvocationBusy || (res.Stalled > 0) != isCrashLoop {
 				t.Errorf("after %d crashes, got %q, a stall of %s and %v", crashes, res.End, res.Stalled, err)
 			}
-			time.Sleep(15 * time.Second)
+			time.Sleep(5 * time.Second)
 		}
 		f.want(run.InvocationIdle)
 	})
