@@ -165,7 +165,8 @@ func TestLeaseOfAKilledInvocationExpires(t *testing.T) {
 			mortal.Kill(errors.New("killed"))
 			close(abort)
 			res, err := f.invoke(run.Options{Store: f.bucket})
-			if isCrashLoop := crashes == 2; err != nil || res.End != run.InvocationBusy || (res.Stalled > 0) != isCrashLoop {
+			isCrashLoop := crashes == 2
+			if err != nil || res.End != run.InvocationBusy || (res.Stalled > 0) != isCrashLoop {
 				t.Errorf("after %d crashes, got %q, a stall of %s and %v", crashes, res.End, res.Stalled, err)
 			}
 			time.Sleep(5 * time.Second)
@@ -181,7 +182,8 @@ func TestInvocationYieldsOnlyToALiveProcess(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if f.want(run.InvocationBusy); f.contacts.Load() > 0 {
+		f.want(run.InvocationBusy)
+		if f.contacts.Load() > 0 {
 			t.Error("the invocation has contacted the source")
 		}
 		mortal.Kill(errors.New("killed"))
