@@ -174,8 +174,8 @@ func (p *Postgres) initialize(create func() error) error {
 		"full_page_writes":        "off",
 		// With hundreds of databases, the default starts ten workers a second.
 		"autovacuum_naptime": "'1h'",
-		// Otherwise, most connections would load one of these.
-		"shared_preload_libraries": "'plpgsql, pgoutput'",
+		// Otherwise, each replication connection would load it.
+		"shared_preload_libraries": "'pgoutput'",
 	}
 	var text strings.Builder
 	for name, value := range settings {
