@@ -140,6 +140,7 @@ func (f *folder) start(name string, flags ...string) {
 	f.t.Helper()
 	role, _, _ := strings.Cut(name, "-")
 	cmd := exec.Command(filepath.Join(bin, role), append(flags, "--job-file", "folder.sql", "--bucket", "bucket")...)
+	cmd.Env = append(os.Environ(), "GOGC=") // The bound on memory assumes the default.
 	f.logs[name] = &bytes.Buffer{}
 	cmd.Dir, cmd.Stdout, cmd.Stderr = f.dir, f.logs[name], f.logs[name]
 	if err := cmd.Start(); err != nil {
