@@ -4,10 +4,12 @@ export CGO_ENABLED = 0
 # All targets share these flags, because each variation compiles the dependencies again. They omit debug
 # information, gRPC's xDS support and Lambda's retired go1.x runtime.
 # Arrow's compute kernels are slow to optimize, and are linked only because its Parquet packages import them.
-# The compiler and the linker collect garbage less often. With -toolexec, jobs and tests do not inherit that.
+# With -toolexec, only the compiler and the linker postpone garbage collection.
 ARROW_KERNELS = github.com/apache/arrow-go/v18/arrow/compute/internal/kernels
 export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath -tags=disable_grpc_modules,lambda.norpc -ldflags=-s \
-	-gcflags=all=-dwarf=false '-gcflags=$(ARROW_KERNELS)=-dwarf=false -N -l' '-toolexec=env GOGC=400'
+	-gcflags=all=-dwarf=false '-gcflags=$(ARROW_KERNELS)=-dwarf=false -N -l' '-toolexec=env GOGC=off GOMEMLIMIT=1500MiB'
+# Packages compile in parallel already.
+export GO19CONCURRENTCOMPILATION = 0
 
 .PHONY: help goflags install wheel run flights ui routes live lakehouse test test-work test-race flakes
 .PHONY: test-integration test-full test-all race fuzz lint vulncheck fmt build reference docs image release lambda
@@ -20,7 +22,6 @@ help: ## list the targets
 goflags: ## print the compiler flags; to share make's build cache: export CGO_ENABLED=0 GOFLAGS="$(make -s goflags)"
 	@echo "$$GOFLAGS"
 
-# Warns if the build cache is cold.
 ANNOUNCE = GO="$(GO)" .ci/announce
 
 install: ## install the sabot command in Go's bin folder, by default ~/go/bin
@@ -145,7 +146,7 @@ docs: .tools/mkdocs/installed ## build the documentation in bin/docs, and check 
 image: JOB = $(if $(PYTHON_JOB),./cmd/sabot,./examples/flights)
 image: $(if $(PYTHON_JOB),$(if $(SABOT_UV),,uv))
 
-image: ## make a container image of a job, without Docker: make image JOB=./examples/flights PUSH=ghcr.io/me/flights:1, or PYTHON_JOB=FOLDER
+image: ## build an image without Docker: make image JOB=./examples/flights PUSH=ghcr.io/me/flights:1, or PYTHON_JOB=FOLDER
 	@cd deploy && $(GO) run ./cmd/image -dir .. -output $(CURDIR)/bin/image/$(notdir $(or $(PYTHON_FOLDER),$(JOB))) \
 		$(if $(PUSH),-push $(PUSH)) $(if $(ARCH),-platforms linux/$(ARCH)) $(if $(PYTHON_JOB),$(PYTHON_FLAGS)) $(JOB)
 
