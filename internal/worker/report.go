@@ -69,7 +69,6 @@ const packsAtOnce = 8
 // object.
 func (x *reporter) submit(ctx context.Context, r *pb.Report, p *pack.Writer) error {
 	x.phases.next(Upload)
-	defer x.phases.next("")
 	began := x.clock.Now()
 	uploads, uploadCtx := errgroup.WithContext(ctx)
 	uploads.SetLimit(packsAtOnce)
@@ -77,7 +76,10 @@ func (x *reporter) submit(ctx context.Context, r *pb.Report, p *pack.Writer) err
 		r.Times.Bytes += int64(body.Len())
 		uploads.Go(func() error { return x.storage.putPack(uploadCtx, key, body) })
 	}
-	if err := uploads.Wait(); err != nil {
+	err := uploads.Wait()
+	// The phase must end before the report is sent, because the next snapshot may then begin.
+	x.phases.next("")
+	if err != nil {
 		return fmt.Errorf("upload snapshot %d: %w", r.Snapshot, err)
 	}
 	now := x.clock.Now()

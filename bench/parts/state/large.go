@@ -214,8 +214,9 @@ type snapshotLog struct {
 	mu        sync.Mutex
 	now       Snapshot
 	barrier   time.Time
-	begun     int   // snapshots started since the last burst was committed
-	delivered int64 // rows delivered up to that commit
+	elapsed   time.Duration // the sum of the phases since the barrier
+	begun     int           // snapshots started since the last burst was committed
+	delivered int64         // rows delivered up to that commit
 	whole     []Snapshot
 	all       []map[string]float64 // the phases of each snapshot
 }
@@ -227,13 +228,18 @@ func (l *snapshotLog) phase(name string, took time.Duration) {
 	switch name {
 	case "align": // the first phase
 		l.begun++
-		l.now, l.barrier = Snapshot{Phases: map[string]float64{}}, time.Now().Add(-took)
+		l.now, l.barrier, l.elapsed = Snapshot{Phases: map[string]float64{}}, time.Now(), 0
 		l.all = append(l.all, l.now.Phases)
 	case "freeze":
 		l.now.Stall = took.Seconds()
 		return
 	}
 	l.now.Phases[name] = took.Seconds()
+	// A call may come late, so the earliest estimate of the barrier's time is the best.
+	l.elapsed += took
+	if barrier := time.Now().Add(-l.elapsed); barrier.Before(l.barrier) {
+		l.barrier = barrier
+	}
 }
 
 // committed records the commit of a burst. delivered is the total row count at its end.
