@@ -37,6 +37,38 @@ func TestViewsFromInitOverMySQL(t *testing.T) {
 	followInit(t, "MYSQL_URL", db.URL, db.Exec)
 }
 
+// The SQL that init prints for a user who owns no table prepares the job in every bucket.
+func TestInitPreparesEachCopyOfTheJob(t *testing.T) {
+	db := servertest.StartPostgres(t).Database(t)
+	t.Cleanup(db.DropSlots)
+	db.Exec("create role reader login replication",
+		"create table orders (id int primary key); insert into orders values (1), (2); grant select on orders to reader",
+		`create schema crm; create table crm."Users" (id int primary key); insert into crm."Users" values (2)`,
+		"create table log (line text); create table sessions (token text primary key)")
+	url := strings.Replace(db.URL, "//postgres@", "//reader@", 1)
+	t.Setenv("PGURL", url)
+	t.Chdir(t.TempDir())
+	printed := says(t, 0, []string{"init", "--from", url, "shop"}, "Views can read 2 tables")
+	_, preparation, _ := strings.Cut(printed, "cannot publish the tables")
+	db.Exec(regexp.MustCompile(`(?m)^    \w.*;$`).FindAllString(preparation, -1)...)
+	if got := db.Rows("select tablename::text from pg_publication_tables"); len(got) != 2 {
+		t.Errorf("the publication has %q, want neither the table without a key nor the excluded one", got)
+	}
+
+	script, err := os.ReadFile("shop/job.sql")
+	if err == nil {
+		const view = `create materialized view v as select id + 40 from shop.orders join shop.crm."Users" using (id)`
+		err = os.WriteFile("shop/job.sql", append(script, view...), 0o600)
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, bucket := range []string{"laptop", "deployed"} {
+		says(t, 0, []string{"run", "shop/job.sql", "--until-idle", "--bucket", bucket})
+		says(t, 0, []string{"sql", "--bucket", bucket, "-c", "table shop.v"}, "42")
+	}
+}
+
 // servedJob is a job that sabot run serves, with a client.
 type servedJob struct {
 	t      *testing.T

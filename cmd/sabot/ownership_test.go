@@ -269,7 +269,7 @@ func refusedForPrivileges(p project) {
 	p.db.Exec("create role "+user+" login replication", "grant select on orders to "+user)
 	p.Setenv("PG", strings.Replace(p.db.URL, "//postgres@", "//"+user+"@", 1))
 	p.script(captured(", create = true"), countOrders)
-	p.refused("", "lacks permission to add table orders")
+	p.refused("", "lacks permission to add table orders", "a job in another bucket has another publication")
 	p.wantMissing(".sabot/j")
 }
 

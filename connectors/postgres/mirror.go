@@ -176,7 +176,8 @@ func (s Source) checkMirrorSetup(ctx context.Context, db *pgx.Conn, slot string,
 		for _, c := range tables {
 			names = append(names, c.table.display())
 		}
-		f.add(s.createPublication(server.version, names...), "publication %s does not exist", s.publication())
+		f.add(s.createPublication(server.version, names...), "publication %s does not exist%s", s.publication(),
+			s.sharingHint())
 	}
 	if server.freeSlots < 1 && dryrun.Checking(ctx) { // a run finds out when it takes the snapshot
 		f.add("", "%v", errNoFreeSlot)
@@ -187,8 +188,8 @@ func (s Source) checkMirrorSetup(ctx context.Context, db *pgx.Conn, slot string,
 // obstacles returns the reasons for which a table cannot be mirrored, even if it is published.
 func (s Source) obstacles(c *catalog, user string) (f findings) {
 	if !c.Readable {
-		f.add(fmt.Sprintf("grant usage on schema %s to %s;\ngrant select on %s to %[2]s", quoteIfNeeded(c.table.schema),
-			quoteIfNeeded(user), c.table.display()), "user %s lacks permission to select on table %s", user, s.Table)
+		f.add(strings.Join(grantSelect(c.table, user), ";\n"),
+			"user %s lacks permission to select on table %s", user, s.Table)
 	}
 	s.checkTable(&f, c, user)
 	if s.numbersRows(c) && c.column(connectors.RowID) != nil {
@@ -213,13 +214,13 @@ func (s Source) problem(c *catalog, user string) string {
 		hint = " on the primary"
 		fallthrough
 	default:
-		f.add(s.publishTable(c), "table %s is not in publication %s", s.Table, s.publication())
+		f.add(s.publishTable(c), "table %s is not in publication %s%s", s.Table, s.publication(), s.sharingHint())
 		if s.Create {
 			hint = cmp.Or(hint, " as the owner of both")
 		}
 		if s.Create && c.Publication.Version == "" && !c.Standby { // the job may create it for other tables
-			hint = fmt.Sprintf(" as its owner (or, once the job has created the publication, alter publication %s "+
-				"add table %s)", quoteIfNeeded(s.publication()), c.table.display())
+			hint = fmt.Sprintf(" as its owner (or, once the job has created the publication, %s)",
+				s.addToPublication(c.table))
 		}
 	}
 	if err := f.err(hint); err != nil {

@@ -15,6 +15,9 @@ const longestName = 63
 // inJob returns the source with the defaults that depend on the job.
 func (s Source) inJob(env connectors.Env) Source {
 	s.instance = env.Instance
+	if s.Publication == "" {
+		s.hasOwnPublication = env.Instance != ""
+	}
 	if s.mirror != nil && s.Publication == "" {
 		s.Publication = s.ownName(env.Job + "_" + s.mirror.Mirror)
 	}

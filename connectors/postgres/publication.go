@@ -16,21 +16,33 @@ import (
 // publishTable returns the statement that adds the table to its publication, or "" if none is
 // needed.
 func (s Source) publishTable(c *catalog) string {
-	name := c.table.display()
 	switch {
 	case c.Publication.Version == "":
-		return s.createPublication(c.Server, name)
+		return s.createPublication(c.Server, c.table.display())
 	case c.Published == nil && c.Logged && (!c.Partitioned || c.ViaRoot):
-		return fmt.Sprintf("alter publication %s add table %s", quoteIfNeeded(s.publication()), name)
+		return s.addToPublication(c.table)
 	}
 	return ""
+}
+
+func (s Source) addToPublication(t *table) string {
+	return fmt.Sprintf("alter publication %s add table %s", quoteIfNeeded(s.publication()), t.display())
+}
+
+// sharingHint warns that SQL for the default publication does not prepare other copies of the job.
+func (s Source) sharingHint() string {
+	if !s.hasOwnPublication {
+		return ""
+	}
+	return " (a job in another bucket has another publication, unless the option publication names one for both)"
 }
 
 // checkMayPublish returns an error if the job would fail to add the table to its publication.
 func (s Source) checkMayPublish(c *catalog, user string) error {
 	var f findings
 	if sql := s.publishTable(c); sql != "" && s.Create && !c.MayPublish {
-		f.add(sql, "user %s lacks permission to add table %s to publication %s", user, s.Table, s.publication())
+		f.add(sql, "user %s lacks permission to add table %s to publication %s%s", user, s.Table, s.publication(),
+			s.sharingHint())
 	}
 	return f.err(" as an administrator")
 }

@@ -36,7 +36,8 @@ func (s Source) checkSetup(ctx context.Context, db *pgx.Conn, c *catalog, slot s
 		return f.err("")
 	}
 	if sql := s.publishTable(c); sql != "" && (!s.Create || c.Standby) {
-		f.add(sql, "publication %s does not exist, or does not include table %s", s.publication(), s.Table)
+		f.add(sql, "publication %s does not exist, or does not include table %s%s", s.publication(), s.Table,
+			s.sharingHint())
 	}
 	return s.checkSlotSetup(&f, server, slot)
 }
@@ -66,13 +67,22 @@ func (s Source) checkServer(ctx context.Context, db *pgx.Conn, f *findings, slot
 	if err != nil {
 		return server, fmt.Errorf("read the settings for replication: %w", err)
 	}
-	if level != "logical" {
-		f.add("alter system set wal_level = logical",
-			"the server's wal_level is %s, not logical: restart it after the change", level)
+	if level == "logical" && replicates {
+		return server, nil
+	}
+	host, err := hostingOf(ctx, db)
+	if err != nil {
+		return server, err
+	}
+	const wrongLevel = "the server's wal_level is %s, not logical: %s"
+	if level != "logical" && host.enableDecoding != "" {
+		f.add("", wrongLevel, level, host.enableDecoding)
+	} else if level != "logical" {
+		f.add("alter system set wal_level = logical", wrongLevel, level, "restart it after the change")
 	}
 	if !replicates {
 		user := db.Config().User
-		f.add("alter role "+quoteIfNeeded(user)+" replication", "user %s lacks the REPLICATION attribute", user)
+		f.add(fmt.Sprintf(host.allowReplication, quoteIfNeeded(user)), "user %s lacks the REPLICATION privilege", user)
 	}
 	return server, nil
 }

@@ -45,6 +45,8 @@ type Source struct {
 	mirror   *mirrorMember // nil unless the source is from Database.Mirrored
 	instance string        // see inJob
 	process  string        // replaces the name of this process in tests
+	// hasOwnPublication means that the name of the publication depends on the instance.
+	hasOwnPublication bool
 }
 
 func (s Source) database() database {

@@ -48,6 +48,11 @@ type Survey struct {
 	Tables   []Table     // the tables that the mirror would copy, by name
 	SetAside []Finding   // the tables that it would set aside
 	Setup    []string    // the problems of the server, with their remedies
+
+	// Publication is the value of the option publication. It is set if the job's user cannot publish all
+	// tables. An administrator must then run the statements in Preparation, in order.
+	Publication string
+	Preparation []string
 }
 
 // Table is a table that a mirror would copy.
@@ -78,6 +83,16 @@ func Database(ctx context.Context, url, job, name string) (*Survey, error) {
 	if err != nil {
 		return nil, err
 	}
+	var preparation *postgres.Preparation
+	if pg, ok := db.(postgres.Database); ok {
+		if preparation, err = pg.Preparation(ctx, job); err != nil {
+			return nil, err
+		}
+		if preparation != nil {
+			pg.Publication = preparation.Publication
+			db = pg
+		}
+	}
 	var setup findings
 	req := connectors.TablesRequest{Mirror: name, Matches: func(connectors.TableName) bool { return true }, First: true}
 	req.OnDemand = true // to get the types that a view sees, with their collations
@@ -86,11 +101,35 @@ func Database(ctx context.Context, url, job, name string) (*Survey, error) {
 	if err != nil {
 		return nil, err
 	}
-	s, err := Listing(server, db, listed)
-	if err == nil {
-		s.Setup = setup.problems
+	for i, t := range listed {
+		if preparation != nil && preparation.Tables[t.Name] != nil {
+			listed[i].Problem = "" // the survey describes the prepared database
+		}
 	}
-	return s, err
+	s, err := Listing(server, db, listed)
+	if err != nil {
+		return nil, err
+	}
+	s.Setup = setup.problems
+	if preparation != nil {
+		s.Publication, s.Preparation = preparation.Publication, statementsFor(preparation, s.Tables)
+	}
+	return s, nil
+}
+
+// statementsFor returns the part of a preparation that some tables need, without repetitions.
+func statementsFor(p *postgres.Preparation, tables []Table) (statements []string) {
+	if p.Create != "" {
+		statements = append(statements, p.Create)
+	}
+	for _, t := range tables {
+		for _, statement := range p.Tables[t.Name] {
+			if !slices.Contains(statements, statement) {
+				statements = append(statements, statement)
+			}
+		}
+	}
+	return statements
 }
 
 func open(url string) (server Server, db connectors.Database, err error) {

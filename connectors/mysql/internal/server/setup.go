@@ -32,7 +32,7 @@ func (c *Conn) Settings() (*Settings, error) {
 	variables, err := c.variables(`show global variables where variable_name in ('log_bin', 'binlog_format',
 		'binlog_row_image', 'binlog_row_metadata', 'binlog_row_value_options', 'gtid_mode', 'gtid_slave_pos',
 		'log_slave_updates', 'log_replica_updates', 'server_id', 'server_uuid', 'lower_case_table_names',
-		'binlog_expire_logs_seconds', 'binlog_expire_logs_auto_purge', 'expire_logs_days')`)
+		'binlog_expire_logs_seconds', 'binlog_expire_logs_auto_purge', 'expire_logs_days', 'basedir', 'aurora_version')`)
 	if err != nil {
 		return nil, fmt.Errorf("read the server's settings: %w", err)
 	}
@@ -87,7 +87,7 @@ func (s *Settings) checkVariables(mariaDB bool) {
 		set = "set global "
 	}
 	if v["log_bin"] != "ON" {
-		s.add("the server has no binlog: add log_bin to its option file, remove skip_log_bin, and restart it")
+		s.add("the server has no binlog: " + s.enableBinlog())
 	}
 	for _, want := range [][2]string{
 		{"binlog_format", "ROW"}, {"binlog_row_image", "FULL"}, {"binlog_row_metadata", "FULL"},
@@ -112,6 +112,32 @@ func (s *Settings) checkVariables(mariaDB bool) {
 		s.add("the binlog lacks the changes that the server replicates: set log_slave_updates in its option " +
 			"file, and restart it")
 	}
+	// RDS lets no user set a global variable.
+	if s.isRDS() && len(s.Remedies) > 0 {
+		s.Remedies = nil
+		note := "change these settings in the server's parameter group (on Aurora, in that of the cluster), and reboot it"
+		if !mariaDB && v["gtid_mode"] != "ON" {
+			note += "; gtid_mode is named gtid-mode there, and needs enforce_gtid_consistency = ON"
+		}
+		s.add(note)
+	}
+}
+
+func (s *Settings) isAurora() bool { return s.variables["aurora_version"] != "" }
+
+// isRDS reports whether Amazon RDS hosts the server, which includes Aurora.
+func (s *Settings) isRDS() bool {
+	return s.isAurora() || strings.HasPrefix(s.variables["basedir"], "/rdsdbbin/")
+}
+
+func (s *Settings) enableBinlog() string {
+	switch {
+	case s.isAurora():
+		return "set binlog_format to ROW in the cluster's parameter group, and reboot it"
+	case s.isRDS():
+		return "turn on its automated backups"
+	}
+	return "add log_bin to its option file, remove skip_log_bin, and restart it"
 }
 
 func (c *Conn) checkGrants(s *Settings) error {
