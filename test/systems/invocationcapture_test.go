@@ -3,11 +3,13 @@ package systems
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"io"
 	"math"
 	"net"
 	"net/url"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -17,6 +19,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors/all"
 	"github.com/sabot-stream/sabot/connectors/postgres"
 	"github.com/sabot-stream/sabot/internal/base/clock"
+	"github.com/sabot-stream/sabot/internal/sql/session"
 	"github.com/sabot-stream/sabot/internal/testutil/fault"
 	"github.com/sabot-stream/sabot/internal/testutil/servertest"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
@@ -122,5 +125,54 @@ func TestTransactionThatOutlastsAnInvocation(t *testing.T) {
 	}
 	if n := db.Int("table result"); n != 20001 {
 		t.Errorf("the job has counted %d rows, want 20001", n)
+	}
+}
+
+// Schedules, retries and readers may all invoke the function at once. Odd rounds are slow enough to
+// take the lease, and even rounds rely on fencing.
+func TestOverlappingInvocationsCountEachRowOnce(t *testing.T) {
+	tier.Full(t)
+	const rounds, rows, callers = 4, 60, 3
+	inputs := map[string]func(testing.TB) freshInput{"postgres": freshPostgres, "mysql": freshMySQL, "kafka": freshKafka}
+	for name, newInput := range inputs {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			input, bucket := newInput(t), fault.Shared(mem.New())
+			script := "create table writes " + input.declaration + "; create materialized view v as select count(*) n from writes"
+			write, db := input.connect(0), session.Open(session.Options{Bucket: bucket})
+			defer db.Close()
+			for round := range rounds {
+				for n := range rows {
+					if err := write(round*rows + n); err != nil {
+						t.Fatal(err)
+					}
+				}
+				options := run.Options{Store: bucket}
+				if round%2 == 1 {
+					options.Rate = rows / 4
+				}
+				var hasCaughtUp atomic.Bool
+				invoke := func() {
+					res, err := run.Invoke(t.Context(), sqljob.Parse("j.sql", script, nil, all.Connectors()...), options)
+					if err != nil {
+						t.Errorf("round %d: %v", round, err)
+					}
+					hasCaughtUp.CompareAndSwap(false, res.End == run.InvocationIdle)
+				}
+				tier.Wait(t, "an invocation to catch up", func() bool {
+					var running sync.WaitGroup
+					for range callers {
+						running.Go(invoke)
+					}
+					running.Wait()
+					return hasCaughtUp.Load() || t.Failed()
+				})
+				var got strings.Builder
+				err := db.ClientSession().Run(t.Context(), "client", "table j.v", session.CSV(&got))
+				if want := fmt.Sprintf("n\n%d\n", (round+1)*rows); err != nil || got.String() != want {
+					t.Fatalf("round %d: got %q, %v, want %q", round, got.String(), err, want)
+				}
+			}
+		})
 	}
 }
