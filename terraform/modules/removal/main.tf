@@ -1,0 +1,46 @@
+# Two objects in the bucket that coordinate `sabot rm` with `terraform destroy`. Terraform creates the first
+# before the job's processes, and the second after them. It destroys them in the reverse order.
+
+terraform {
+  required_version = ">= 1.9"
+  required_providers {
+    aws = { source = "hashicorp/aws", version = ">= 6.0" }
+  }
+}
+
+locals {
+  folder = join("/", compact([trim(var.prefix, "/"), var.job]))
+}
+
+# The log of the owner's requests. `sabot rm` leaves its request here, so that the deployment does not start
+# the job again. Terraform deletes the log once the processes are gone.
+resource "aws_s3_object" "requests" {
+  bucket  = var.bucket
+  key     = "${local.folder}/REQUESTS"
+  content = "[]"
+  lifecycle {
+    # Any update could overwrite pending requests.
+    ignore_changes = [content, content_type, metadata, tags, tags_all]
+  }
+}
+
+# `sabot rm` deletes this marker. Terraform's refresh then drops it from the state, and the provisioner never runs.
+resource "aws_s3_object" "deployed" {
+  bucket     = var.bucket
+  key        = "${local.folder}/DEPLOYED"
+  content    = "Remove this job with sabot rm before you destroy its deployment.\n"
+  depends_on = [var.protects]
+
+  provisioner "local-exec" {
+    when    = destroy
+    quiet   = true
+    command = "test -n \"$SABOT_KEEP_JOB\" || { echo \"$REFUSAL\"; exit 1; }"
+    environment = {
+      REFUSAL = <<-EOT
+        The job still exists. If it has a replication slot, that would stay and fill the database's disk. Run:
+          sabot rm ${basename(dirname(self.key))} --bucket s3://${dirname(dirname("${self.bucket}/${self.key}"))}
+        Then repeat this command. To keep the job and run it elsewhere, set SABOT_KEEP_JOB=1 instead.
+      EOT
+    }
+  }
+}
