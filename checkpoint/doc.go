@@ -8,6 +8,7 @@
 //	<job>/BACKUP                               a recent copy of it; see NeedsBackup
 //	<job>/REQUESTS                             the requests of the owner; see internal/control/request
 //	<job>/VERIFIED                             the verifications of mirrored tables; see internal/control/verify
+//	<job>/DEPLOYED                             a marker that keeps Terraform from orphaning the job
 //	<job>/ATTEMPTS                             the processes that have tried a client's request
 //	_requests/<job>                            the pending requests of clients; see internal/control/request
 //	<job>/plans/<term>-<n>-<random>            its definition, twice

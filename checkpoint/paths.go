@@ -74,6 +74,10 @@ func (p Paths) Answers() string { return p.job + "/ANSWERS" }
 // OwnerRequests returns the key of the requests of the job's owner, such as repairs.
 func (p Paths) OwnerRequests() string { return p.job + "/REQUESTS" }
 
+// Deployed returns the key of the marker that Terraform writes. Until sabot rm has deleted it, the
+// job's deployment cannot be destroyed.
+func (p Paths) Deployed() string { return p.job + "/DEPLOYED" }
+
 // Verified returns the key of the results and the progress of verifying mirrored tables. It may be
 // deleted at any time.
 func (p Paths) Verified() string { return p.job + "/VERIFIED" }
@@ -111,7 +115,7 @@ func (p Paths) ProvesJob(key string) bool {
 var (
 	// Only earlier builds wrote REPAIR.
 	fixedName = regexp.MustCompile(`^(CURRENT|BACKUP|LEASE|STANDBY|FAILURES|PULSE|ANSWERS|REPAIR|ATTEMPTS|` +
-		`REQUESTS|VERIFIED|probe-[0-9a-f]{16})$`)
+		`REQUESTS|DEPLOYED|VERIFIED|probe-[0-9a-f]{16})$`)
 	// lettersName covers Dead, Refused and Repairs.
 	lettersName = regexp.MustCompile(`^(dead/[0-9a-f]{8}/(.+-.+-)?|repairs/[0-9a-f]{8}/)\d{10,}-\d{4,}\.jsonl$`)
 	replayName  = regexp.MustCompile(`^replays/[0-9a-f]{8}/\d{10}\.json$`)

@@ -1,6 +1,9 @@
 package connectors
 
-import "context"
+import (
+	"context"
+	"errors"
+)
 
 // Resource is an object in another system that a source needs, and that would outlive the job, such as
 // a replication slot. The engine records it in the bucket before any reader can create it. It removes
@@ -46,6 +49,10 @@ type ResourceAdmin interface {
 	// Remove removes the object, even if a frozen process still uses it. It succeeds if there is none.
 	Remove(context.Context, Resource) error
 }
+
+// ErrNotOwner is wrapped by ResourceAdmin.Remove if only another user may remove an object, and
+// leaving it is harmless. The job's removal then continues, and prints Resource.Removal.
+var ErrNotOwner = errors.New("it belongs to another user")
 
 // Reconnector returns the ResourceAdmin and the Server for a recorded Resource.Access. It returns nil
 // if the resource belongs to another connector, or if this process lacks the credentials. It does no I/O.

@@ -13,6 +13,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/control/telemetry/cloudwatch"
 	"github.com/sabot-stream/sabot/internal/node"
 	"github.com/sabot-stream/sabot/internal/startup"
+	"github.com/sabot-stream/sabot/internal/startup/teardown"
 )
 
 // InvocationEnd is the reason that Invoke returned.
@@ -24,6 +25,7 @@ const (
 	InvocationDeadline InvocationEnd = "deadline" // the deadline is near; the next invocation continues
 	InvocationFinished InvocationEnd = "finished" // the job has finished
 	InvocationBusy     InvocationEnd = "busy"     // another process is running the job
+	InvocationRemoved  InvocationEnd = "removed"  // sabot rm has removed the job
 )
 
 // Invoke runs a job until it has caught up with its input, as with Options.UntilIdle. If ctx has a
@@ -62,6 +64,10 @@ func Invoke(ctx context.Context, job *sabot.Job, o Options) (Result, error) {
 		o.Notice("The job is waiting for its first input: " + err.Error())
 		res.sync.Waiting = "it cannot start without input: " + secret.Redact(err.Error())
 		res.End, err = InvocationIdle, nil
+	case errors.Is(err, teardown.ErrRemoved):
+		o.Notice("The invocation has nothing to do, because " + err.Error() + ".")
+		res.sync.Waiting = "it has been removed"
+		res.End, err = InvocationRemoved, nil
 	case errors.Is(err, node.ErrDeadline):
 		res.sync.Waiting = "its function has reached its deadline before the end of the input"
 		res.End, err = InvocationDeadline, nil

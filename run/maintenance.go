@@ -16,6 +16,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/control/savepoint"
 	"github.com/sabot-stream/sabot/internal/plan/outline"
 	"github.com/sabot-stream/sabot/internal/startup"
+	"github.com/sabot-stream/sabot/internal/startup/teardown"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/bucketurl"
 )
@@ -71,18 +72,18 @@ func withStartedJob(ctx context.Context, o *Options, job *sabot.Job, use func(*c
 
 // executeRemove runs the rm subcommand. The job is nil if o.As is its name.
 func executeRemove(ctx context.Context, f removal.Flags, o Options, user prompt.User, job *sabot.Job) error {
-	remove := func(store *checkpoint.Store) error {
-		c := removal.Command{Flags: f, Store: store, Home: o.home(), Claim: o.Claim, Forget: o.Forget,
-			Reconnectors: o.Reconnectors, User: user}
+	command := func(store *checkpoint.Store) removal.Command {
+		target := teardown.Job{Store: store, Bucket: o.Bucket, Home: o.home(), Reconnectors: o.Reconnectors}
 		if job != nil {
-			c.Attach = (*outline.Job)(job).Attach
-			c.DeadLetters = settingsOf(job).DeadLetters
+			target.Attach = (*outline.Job)(job).Attach
+			target.Program, _ = startupJob(job, o.As) // Attach returns the same error
 		}
-		return c.Run(o.withBuckets(ctx))
+		return removal.Command{Flags: f, Job: target, Claim: o.Claim, Forget: o.Forget, User: user}
 	}
-	return withStore(ctx, &o, job, remove, func(string) error {
-		_, err := fmt.Fprintf(user.Out, "Bucket %s does not exist, so there is nothing to remove.\n", o.home())
-		return err
+	remove := func(store *checkpoint.Store) error { return command(store).Run(o.withBuckets(ctx)) }
+	return withStore(ctx, &o, job, remove, func(name string) error {
+		c := command(&checkpoint.Store{Paths: checkpoint.NewPaths(name), Clock: o.Clock})
+		return c.RemoveOrphans(ctx, fmt.Sprintf("Bucket %s does not exist", o.home()))
 	})
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/control/request"
 	"github.com/sabot-stream/sabot/internal/coord/scaling"
 	"github.com/sabot-stream/sabot/internal/node"
+	"github.com/sabot-stream/sabot/internal/plan/outline"
 	"github.com/sabot-stream/sabot/internal/planner"
 	"github.com/sabot-stream/sabot/internal/startup"
 	"github.com/sabot-stream/sabot/internal/worker"
@@ -80,6 +81,8 @@ func (o *Options) process(job *sabot.Job) node.Process {
 			Name:  cmp.Or(o.As, job.Name()),
 			Build: func() (startup.Job, error) { return startupJob(job, o.As) },
 			Open:  func(m *pb.Manifest) (*planner.Graph, error) { return openStored(job, m, o.DisableRules) },
+
+			Attach: (*outline.Job)(job).Attach,
 		},
 		Bucket: o.Bucket,
 		Store:  o.Store,

@@ -19,8 +19,9 @@ type removeCmd struct {
 
 // Help says what the command needs.
 func (removeCmd) Help() string {
-	return "It lists what it will delete, and asks. It refuses a job that is running, or that another job of the bucket " +
-		"follows. If it is interrupted, repeat it."
+	return "It lists what it will delete, and asks. A running or deployed job carries out its own removal, so run the " +
+		"command before you destroy the deployment. It refuses a job that another job of the bucket follows. " +
+		"If it is interrupted, repeat it."
 }
 
 // Run removes the job.
@@ -53,6 +54,9 @@ func (repairCmd) Help() string {
 
 // Run stores, shows or withdraws a request.
 func (c repairCmd) Run(ctx context.Context, k *kong.Context) error {
+	if c.Own.Cancel && c.Arg != "" && !isJobFile(c.Arg) { // The bucket no longer lists a job that has been removed.
+		return c.executeNamed(ctx, k, c.Arg, c.Own)
+	}
 	return c.executeStored(ctx, k, c.Arg, c.Own)
 }
 

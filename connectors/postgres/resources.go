@@ -38,10 +38,12 @@ func (s Source) Resources(env connectors.Env) []connectors.Resource {
 	slot.Named = s.Slot != ""
 	publication := resource(publicationKind, s.publication(), dropPublication(s.publication()))
 	publication.Borrowed = isNamed
-	if s.mirror == nil || isNamed {
+	if s.mirror == nil {
 		return []connectors.Resource{slot, publication}
 	}
-	return []connectors.Resource{slot, resource(guardKind, s.publication(), dropGuard(s.publication())), publication}
+	guard := resource(guardKind, s.publication(), dropGuard(s.publication()))
+	guard.Borrowed = isNamed
+	return []connectors.Resource{slot, guard, publication}
 }
 
 func dropPublication(name string) string { return "drop publication " + quoteIfNeeded(name) }
@@ -132,6 +134,30 @@ func (a admin) IsTaken(ctx context.Context, r connectors.Resource) (taken bool, 
 	return taken, markTransient(err)
 }
 
+// List implements ownership.Lister.
+func (a admin) List(ctx context.Context, kind string) (map[string]bool, error) {
+	query := map[string]string{
+		slotKind:        "select slot_name::text, active from pg_replication_slots where database = current_database()",
+		publicationKind: "select pubname::text, false from pg_publication",
+		guardKind: `select proname::text, false from pg_proc p join pg_namespace n on n.oid = pronamespace
+			where nspname = ` + literal(guardSchema),
+	}[kind]
+	db, err := a.db.connect(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer closeNow(db)
+	all := map[string]bool{}
+	var name string
+	var isActive bool
+	rows, _ := db.Query(ctx, query) // the rows report the error
+	_, err = pgx.ForEachRow(rows, []any{&name, &isActive}, func() error {
+		all[name] = isActive
+		return nil
+	})
+	return all, markTransient(err)
+}
+
 // IsAhead implements ownership.Advancer. A job confirms only what it has committed, so someone else has read a
 // slot that is past all its positions in the slot's database.
 func (a admin) IsAhead(ctx context.Context, r connectors.Resource, positions []connectors.Position) (bool, error) {
@@ -219,6 +245,9 @@ func (a admin) Remove(ctx context.Context, r connectors.Resource) error {
 		err = removeGuard(ctx, db, r.Name)
 	default:
 		err = invalid("PostgreSQL has no %s", r.Kind)
+	}
+	if sqlState(err) == insufficientPrivilege && r.Kind != slotKind { // A slot would keep retaining the log.
+		return fmt.Errorf("%w: %w", connectors.ErrNotOwner, err)
 	}
 	return markTransient(err)
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base/clock"
 	"github.com/sabot-stream/sabot/internal/control/request"
+	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/planner"
 	"github.com/sabot-stream/sabot/internal/startup"
 	"github.com/sabot-stream/sabot/internal/storage/diskcache"
@@ -29,6 +30,8 @@ type Job struct {
 	// Open returns the graph of a manifest, with the program's connectors and functions. If the
 	// manifest stems from another program, the error is of kind Invalid.
 	Open func(*pb.Manifest) (*planner.Graph, error)
+	// Attach returns a stored plan with the program's connectors.
+	Attach func(*plan.Plan) (*plan.Plan, error)
 }
 
 // Process has the settings of every role. Here and in the other settings, a field without a comment

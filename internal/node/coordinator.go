@@ -48,7 +48,7 @@ type Network struct {
 
 // Run waits for the leadership, and then coordinates until the job finishes, ctx is canceled or an
 // error occurs.
-func (c Coordinator) Run(ctx context.Context) (Outcome, error) {
+func (c Coordinator) Run(ctx context.Context) (_ Outcome, err error) {
 	c.Flags.Cluster = true
 	a := &activity{clock: c.Clock}
 	if c.Telemetry.HTTP != "" || c.Metrics != nil {
@@ -60,6 +60,7 @@ func (c Coordinator) Run(ctx context.Context) (Outcome, error) {
 		return Outcome{}, err
 	}
 	defer h.close()
+	defer func() { err = h.afterRemoval(ctx, err, !c.Flags.UntilIdle) }()
 	stopRelays, err := c.Network.startRelays(ctx, h)
 	if err != nil {
 		return Outcome{}, err

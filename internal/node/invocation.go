@@ -38,7 +38,7 @@ type InvocationOutcome struct {
 }
 
 // Run runs the invocation. If it stops for the deadline of ctx, it returns ErrDeadline in time.
-func (i Invocation) Run(ctx context.Context) (InvocationOutcome, error) {
+func (i Invocation) Run(ctx context.Context) (_ InvocationOutcome, err error) {
 	i.Flags.Invocation = true
 	journal := new(udf.Journal)
 	a, deadline := &activity{clock: i.Clock}, deadlineOf(ctx, journal)
@@ -57,6 +57,7 @@ func (i Invocation) Run(ctx context.Context) (InvocationOutcome, error) {
 		return InvocationOutcome{}, err
 	}
 	defer h.close()
+	defer func() { err = h.afterRemoval(ctx, err, false) }()
 	go func() { stop(h.watchOutages(ctx, nil)) }() // A request of the start may hang too.
 	admission, tenure := admit(ctx, h, i.Lease, stop)
 	defer tenure.release()

@@ -14,6 +14,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/control/health"
 	"github.com/sabot-stream/sabot/internal/startup"
+	"github.com/sabot-stream/sabot/internal/startup/teardown"
 	"github.com/sabot-stream/sabot/objstore/bucketurl"
 )
 
@@ -44,7 +45,7 @@ func (r *recorder) record(ctx context.Context, run func() (Outcome, error)) (Out
 	outcome, err := run()
 	stop()
 	poller.Wait()
-	if errors.Is(err, ErrAborted) || base.KindOf(err) == base.Fenced {
+	if errors.Is(err, ErrAborted) || errors.Is(err, teardown.ErrRemoved) || base.KindOf(err) == base.Fenced {
 		return outcome, err
 	}
 	// The user sees the error of a local job. A deployment that has never started must show in the bucket.

@@ -29,6 +29,7 @@ func (s Standalone) Run(ctx context.Context) (_ Outcome, err error) {
 		return Outcome{}, err
 	}
 	defer h.close()
+	defer func() { err = h.afterRemoval(ctx, err, s.Wait && !s.Flags.UntilIdle) }()
 	starter := newStarter(h, s.Coordination, patience{limitFirstResponse: true, limitOutage: s.Flags.UntilIdle})
 	defer starter.close()
 	executor := newExecutor(h, s.Execution)
@@ -132,12 +133,12 @@ func (p localPair) runTerm(ctx context.Context, start startup.Start) (Outcome, e
 	return outcome, err
 }
 
-// eraseLease removes the last trace of a job that has never started.
+// eraseLease removes the last trace of a job that has never started, or has been removed.
 func eraseLease(ctx context.Context, h *host) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), eraseTimeout)
 	defer cancel()
 	if err := lease.Erase(ctx, h.store.Bucket, h.store.Paths.Prefix()); err != nil {
-		h.Log.Info("could not delete the lease of a job that has never started", "error", err)
+		h.Log.Info("could not delete the lease of a job that does not exist", "error", err)
 	}
 }
 

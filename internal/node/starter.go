@@ -70,7 +70,7 @@ func (s *starter) rehearse(ctx context.Context) error {
 	if err := s.host.clock.check(ctx); base.KindOf(err) == base.Invalid {
 		return err
 	}
-	if err != nil || s.next.Own.StartOver {
+	if err != nil || s.next.Own.StartOver || old.Instance.GetRemoving() {
 		return nil // the start reports errors
 	}
 	requests, err := request.Owner.Read(ctx, s.host.store)
@@ -129,6 +129,11 @@ func (s *starter) try(ctx context.Context) (start startup.Start, before Outcome,
 		if a.hasWaited {
 			head, attempt, err = startup.ReadStart(ctx, s.env, s.flags, s.next)
 		}
+	}
+	if hasRefused, err := s.serveRemoval(ctx, attempt.OwnerLog(), head); err != nil {
+		return start, before, err
+	} else if hasRefused {
+		return s.try(ctx)
 	}
 	if err != nil {
 		return start, before, fmt.Errorf("read the job's last checkpoint: %w", err)
@@ -237,6 +242,7 @@ func (s *starter) awaitInput(ctx context.Context, t tenure, none *startup.NoInpu
 		return true
 	}
 	var reported time.Time
+	polled := h.Clock.Now()
 	for wait := minBackoff; ; wait = min(2*wait, maxInputPoll) {
 		if now := h.Clock.Now(); s.metrics != nil && now.Sub(reported) >= reportInterval {
 			reportWaiting(h, s.metrics, now)
@@ -251,6 +257,12 @@ func (s *starter) awaitInput(ctx context.Context, t tenure, none *startup.NoInpu
 		case <-t.lost:
 			return takenOver(h.Job.Name)
 		default:
+		}
+		if now := h.Clock.Now(); now.Sub(polled) >= removalPoll {
+			polled = now
+			if h.hasPendingRemoval(ctx) {
+				return nil
+			}
 		}
 		if !slices.ContainsFunc(none.Sources, empty) {
 			return nil

@@ -18,7 +18,7 @@ func ReadManifest(ctx context.Context, env *Env, intent Intent) (checkpoint.Head
 	head, err := readHead(ctx, env.Store, intent)
 	if head.Manifest.GetInstance().GetRemoving() {
 		return checkpoint.Head{}, base.WithKind(base.Invalid, fmt.Errorf("job %q is being removed from bucket %s. "+
-			"Complete that with sabot rm; the next start then begins a new job", head.Manifest.Job, env.Bucket))
+			"Complete that with sabot rm", head.Manifest.Job, env.Bucket))
 	}
 	lost := supplyPlan(ctx, env, intent, err)
 	if lost == nil {

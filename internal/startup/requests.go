@@ -43,6 +43,10 @@ func ReadStart(ctx context.Context, env *Env, flags Flags, a Attempt) (checkpoin
 	return standIn, a, nil
 }
 
+// OwnerLog returns the owner's log as ReadStart has read it, even if the manifest was unreadable.
+// The caller of Begin must first settle any removal in it.
+func (a Attempt) OwnerLog() []request.Request { return a.ofOwner }
+
 // HasRequests reports whether a running job must end its term, so that a start can settle requests.
 func HasRequests(ctx context.Context, env *Env, manifest *pb.Manifest) bool {
 	if len(request.Clients.Pending(readOrWarn(ctx, env, request.Clients), manifest)) > 0 {

@@ -20,5 +20,6 @@ type params struct {
 func job(p params) *sabot.Job { return sqljob.Load(p.JobFile, p.Param, nil, all.Connectors()...) }
 
 func main() {
-	lambda.Main(job, run.About[params]("Runs a job file."), run.Tracing[params](tracing.New))
+	lambda.Main(job, run.About[params]("Runs a job file."), run.Tracing[params](tracing.New),
+		run.Reconnect[params](all.Reconnectors()...))
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/control/fresh"
 	"github.com/sabot-stream/sabot/internal/control/request"
 	"github.com/sabot-stream/sabot/internal/startup"
+	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/view"
 )
 
@@ -27,7 +28,7 @@ const (
 
 // RepairFlags are the flags of the repair command, besides those that it passes on to the job.
 type RepairFlags struct {
-	Cancel bool `help:"Withdraw the pending requests." env:"-"`
+	Cancel bool `help:"Withdraw the pending requests, or allow a removed job to start anew." env:"-"`
 }
 
 // Repair submits a request to the job, and prints the outcome. If the request is empty, Repair
@@ -36,6 +37,8 @@ func Repair(ctx context.Context, store *checkpoint.Store, f RepairFlags, r reque
 	c := repairCommand{store, user}
 	head, err := store.ReadHeadToReplace(ctx)
 	switch {
+	case errors.Is(err, objstore.ErrNotFound) && f.Cancel && r.IsEmpty():
+		return c.readmit(ctx)
 	case err != nil:
 		return err
 	case f.Cancel && !r.IsEmpty():
@@ -75,6 +78,19 @@ func (c repairCommand) withdraw(ctx context.Context) error {
 		return err
 	}
 	fmt.Fprintf(c.user.Out, "Job %q has no pending repair any more.\n", c.store.Paths.Job())
+	return nil
+}
+
+// readmit deletes the request that has removed a job.
+func (c repairCommand) readmit(ctx context.Context) error {
+	all, err := request.Owner.Read(ctx, c.store)
+	if err != nil || !request.HasRemoval(all) {
+		return cmp.Or(err, objstore.ErrNotFound)
+	}
+	if err := c.store.Bucket.Delete(ctx, request.Owner.Key(c.store.Paths)); err != nil {
+		return err
+	}
+	fmt.Fprintf(c.user.Out, "Job %q was removed. Its next start begins a new job.\n", c.store.Paths.Job())
 	return nil
 }
 
@@ -145,7 +161,7 @@ func (c repairCommand) report(ctx context.Context, r request.Request) error {
 		fmt.Fprintln(c.user.Out, "The request is pending until the next process or invocation starts the job.")
 		return nil
 	}
-	outcome, err := c.await(ctx, r)
+	outcome, err := Await(ctx, c.store, r)
 	switch {
 	case err != nil:
 		fmt.Fprintf(c.user.Out, "The request is pending: %v\nThe job carries it out at its next start or "+
@@ -159,24 +175,24 @@ func (c repairCommand) report(ctx context.Context, r request.Request) error {
 	return nil
 }
 
-// await wakes the job with a sync. That also waits for the builds which the request begins, so
-// await watches the manifest meanwhile. The error says why the outcome is still unknown.
-func (c repairCommand) await(ctx context.Context, r request.Request) (*pb.Outcome, error) {
+// Await wakes the job with a sync. That also waits for the builds which the request begins, so
+// Await watches the manifest meanwhile. The error says why the outcome is still unknown.
+func Await(ctx context.Context, store *checkpoint.Store, r request.Request) (*pb.Outcome, error) {
 	syncCtx, stop := context.WithTimeout(ctx, outcomePatience)
 	ended := make(chan error, 1)
 	var syncing sync.WaitGroup
 	defer syncing.Wait()
 	defer stop()
-	syncing.Go(func() { ended <- c.wake(syncCtx) })
+	syncing.Go(func() { ended <- wake(syncCtx, store) })
 	for {
 		var whyEnded error
-		poll := c.store.Clock.NewTimer(outcomePoll)
+		poll := store.Clock.NewTimer(outcomePoll)
 		select {
 		case whyEnded = <-ended:
 		case <-poll.C:
 		}
 		poll.Stop()
-		manifest, _, err := c.store.ReadBare(ctx)
+		manifest, _, err := store.ReadBare(ctx)
 		if outcome := request.Owner.OutcomeOf(manifest, r.ID); outcome != nil {
 			return outcome, nil
 		}
@@ -187,12 +203,12 @@ func (c repairCommand) await(ctx context.Context, r request.Request) (*pb.Outcom
 }
 
 // wake syncs the job, and returns the reason to print if the request is still pending.
-func (c repairCommand) wake(ctx context.Context) error {
-	cache := view.NewCache(c.store.Bucket, 0)
+func wake(ctx context.Context, store *checkpoint.Store) error {
+	cache := view.NewCache(store.Bucket, 0)
 	defer cache.Close()
-	client := fresh.NewClient(c.store.Bucket, cache)
+	client := fresh.NewClient(store.Bucket, cache)
 	defer client.Close()
-	if _, err := client.Sync(ctx, c.store.Paths.Job(), fresh.Options{Edit: true}); err != nil {
+	if _, err := client.Sync(ctx, store.Paths.Job(), fresh.Options{Edit: true}); err != nil {
 		return err
 	}
 	return errors.New("the job has finished, or has yet to read its requests")

@@ -18,7 +18,7 @@ import (
 // checkDependents returns an error if another job of the bucket follows a view of this one, or is a clone
 // that uses its objects. Otherwise it returns notes on what the other jobs keep.
 func (c Command) checkDependents(ctx context.Context, manifest *pb.Manifest) (notes []string, err error) {
-	if manifest.Instance.GetRemoving() { // it is too late to keep the job
+	if manifest == nil || manifest.Instance.GetRemoving() { // it is too late to keep the job
 		return nil, nil
 	}
 	jobs, err := checkpoint.ListJobs(ctx, c.Store.Bucket)

@@ -1,6 +1,7 @@
 package removal
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"slices"
@@ -12,6 +13,7 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/control/health"
+	"github.com/sabot-stream/sabot/internal/control/request"
 	"github.com/sabot-stream/sabot/internal/storage/lease"
 )
 
@@ -61,6 +63,9 @@ func (c Command) jobExists(ctx context.Context) (bool, error) {
 		paths.Backup():   checkpoint.IsManifest,
 		paths.Failures(): health.IsLog,  // the job has only ever failed to start
 		paths.Lease():    lease.IsLease, // a removal was interrupted before its last step
+
+		paths.Deployed():      func(body []byte) bool { return bytes.Contains(body, []byte("sabot rm")) },
+		paths.OwnerRequests(): request.IsTombstone,
 	}
 	for _, key := range stored.keys {
 		recognizes := recognizers[key]
@@ -101,10 +106,10 @@ func (c Command) describeObjects(stored objects, manifest *pb.Manifest) string {
 	return text
 }
 
-// deleteObjects deletes all objects of the job except its lease. Until CURRENT is gone, it marks the job as
-// being removed, and reading it needs the definition. Any other object would make a new job of the same
-// name look damaged.
-func (c Command) deleteObjects(ctx context.Context) error {
+// deleteObjects deletes all objects of the job except its lease and the spared keys. Until CURRENT
+// is gone, it marks the job as being removed, and reading it needs the definition. Any other object
+// would make a new job of the same name look damaged.
+func (c Command) deleteObjects(ctx context.Context, spared ...string) error {
 	stored, err := c.listObjects(ctx)
 	if err != nil {
 		return err
@@ -114,7 +119,7 @@ func (c Command) deleteObjects(ctx context.Context) error {
 	for _, key := range stored.keys {
 		if _, _, isDefinition := paths.ParseDefinition(key); isDefinition {
 			definitions = append(definitions, key)
-		} else if key != paths.Current() && key != paths.Lease() {
+		} else if key != paths.Current() && key != paths.Lease() && !slices.Contains(spared, key) {
 			state = append(state, key)
 		}
 	}

@@ -2,11 +2,13 @@
 //
 // The steps are ordered so that the command can be repeated after a crash:
 //
-//	take the job's lease, and check that no other job depends on it
+//	check that no other job depends on the job
 //	list what there is, and ask the user
-//	commit a manifest that marks the job as being removed, after which it cannot start
-//	remove what the job has in other systems
+//	remove what the job has in other systems, after which it cannot start; see package teardown
 //	delete the job's objects, and its manifest last
+//
+// If the job is deployed, the third step is a request to the job, because the command may be unable
+// to reach those systems. The request is the only object that stays.
 package removal
 
 import (
@@ -14,142 +16,158 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/sabot-stream/sabot/checkpoint"
-	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/cli/prompt"
-	"github.com/sabot-stream/sabot/internal/control/health"
-	"github.com/sabot-stream/sabot/internal/plan"
+	"github.com/sabot-stream/sabot/internal/control/request"
+	"github.com/sabot-stream/sabot/internal/startup/teardown"
 	"github.com/sabot-stream/sabot/internal/storage/lease"
 	"github.com/sabot-stream/sabot/objstore"
 )
 
 // Flags are the command's own flags.
 type Flags struct {
-	DeleteRows bool `help:"Also delete the rows in the job's destinations. This needs the job file." env:"-"`
+	DeleteRows bool   `help:"Also delete the rows in the job's destinations. This needs the job file, unless the job is deployed." env:"-"`
+	Deployed   string `help:"Whether a function or a container still runs the job: auto, yes or no (default ${default})." enum:"auto,yes,no" default:"auto" placeholder:"ANSWER" env:"-"`
 }
+
+// Values of Flags.Deployed. With any other, the bucket decides.
+const (
+	deployedYes = "yes"
+	deployedNo  = "no"
+)
 
 // Command removes one job.
 type Command struct {
 	Flags
-	Store *checkpoint.Store
-	Home  string // of the bucket; see ownership.Home
+	teardown.Job
 	// Claim and Forget mean the same as in run.Options.
 	Claim  bool
 	Forget []string
-
-	// Attach returns the stored plan with its connectors, which reach the job's sources and sinks. It is nil if
-	// only the job's name is known.
-	Attach       func(*plan.Plan) (*plan.Plan, error)
-	DeadLetters  connectors.Sink // may be nil
-	Reconnectors []connectors.Reconnector
-	User         prompt.User
+	User   prompt.User
 }
 
 // leaseTime is how long the lease lasts if this process dies.
 const leaseTime = 5 * time.Second
 
-// Run lists what the job has, asks, and removes it. Its error is of kind Invalid if it has changed nothing.
+// Run lists what the job has, asks, and removes it. Its error is of kind Invalid if it has deleted nothing.
 func (c Command) Run(ctx context.Context) error {
 	job := c.Store.Paths.Job()
 	if exists, err := c.jobExists(ctx); err != nil {
 		return err
 	} else if !exists {
-		fmt.Fprintf(c.User.Out, "Bucket %s has no job %q, so there is nothing to remove.\n", c.Home, job)
-		return nil
+		return c.RemoveOrphans(ctx, fmt.Sprintf("Bucket %s has no job %q", c.Home, job))
 	}
-	leader, err := lease.LockerOf(c.Store.Bucket, c.Store.Clock).Lead(ctx, c.Store.Paths.Prefix(), leaseTime, false)
-	if held, ok := errors.AsType[*objstore.HeldError](err); ok {
-		return invalid("job %q is running: %v. Stop it with sabot stop, and remove its deployment", job, held)
-	} else if err != nil {
+	leader, err := c.leadUnlessDeployed(ctx)
+	if err != nil {
 		return err
 	}
-	err = c.remove(ctx)
-	_ = leader.Release() // the lease expires anyway
+	if leader == nil {
+		err = c.removeDeployed(ctx)
+	} else {
+		err = c.removeStopped(ctx)
+		_ = leader.Release() // the lease expires anyway
+	}
 	if err != nil {
 		return err
 	}
 	if err := lease.Erase(ctx, c.Store.Bucket, c.Store.Paths.Prefix()); err != nil {
-		return interrupted(err)
+		return teardown.Interrupted(err)
 	}
 	fmt.Fprintf(c.User.Out, "Removed job %q.\n", job)
+	if leader == nil {
+		fmt.Fprintf(c.User.Out, "You can now destroy its deployment. The object %s stays, and keeps the job from "+
+			"starting again. To allow a new job, run: sabot repair %s --cancel\n", c.Store.Paths.OwnerRequests(), job)
+	}
 	return nil
 }
 
-// remove does all steps that need the lease.
-func (c Command) remove(ctx context.Context) error {
-	head, err := c.Store.ReadHeadToReplace(ctx)
-	if err != nil && !errors.Is(err, objstore.ErrNotFound) {
+// RemoveOrphans is Run for a job that has no objects in the bucket, as the clause absence explains.
+// It makes no request to the bucket.
+func (c Command) RemoveOrphans(ctx context.Context, absence string) error {
+	found, err := c.Survey(ctx, c.action(), nil)
+	if err != nil {
 		return err
 	}
-	var found inventory
-	if head.Manifest != nil { // otherwise the job has never started, or is nearly gone
-		if found, err = c.examine(ctx, head.Manifest); err != nil {
-			return err
-		}
-		defer found.close()
+	defer found.Close()
+	if len(found.Names()) == 0 {
+		fmt.Fprintf(c.User.Out, "%s, so there is nothing to remove.\n%s", absence,
+			teardown.List("This command keeps", found.Kept))
+		return nil
 	}
+	if err := c.confirm(ctx, found.Names(), found.Kept); err != nil {
+		return err
+	}
+	if err := c.removeListed(ctx, checkpoint.Head{}, found); err != nil {
+		return err
+	}
+	fmt.Fprintf(c.User.Out, "Removed job %q.\n", c.Store.Paths.Job())
+	return nil
+}
+
+// removeStopped removes a job whose lease this process holds.
+func (c Command) removeStopped(ctx context.Context) error {
+	head, err := c.readHead(ctx)
+	if err != nil {
+		return err
+	}
+	notes, err := c.checkDependents(ctx, head.Manifest)
+	if err != nil {
+		return err
+	}
+	found, err := c.Survey(ctx, c.action(), head.Manifest)
+	if errors.Is(err, teardown.ErrUnclaimed) {
+		return err
+	} else if err != nil {
+		return fmt.Errorf("%w\nIf the job is deployed, add --deployed=yes to leave this to the job itself", err)
+	}
+	defer found.Close()
 	stored, err := c.listObjects(ctx)
 	if err != nil {
 		return err
 	}
-	if err := c.confirm(ctx, c.describe(found, stored, head.Manifest)); err != nil {
+	deleted := append([]string{c.describeObjects(stored, head.Manifest)}, found.Names()...)
+	if err := c.confirm(ctx, deleted, slices.Concat(found.Kept, notes)); err != nil {
 		return err
 	}
-	if head.Manifest != nil {
-		if err := c.mark(ctx, head); err != nil {
-			return err
-		}
+	if err := c.removeListed(ctx, head, found); base.KindOf(err) == base.Fenced {
+		return invalid("job %q has just committed, so it is running. Nothing has been deleted", head.Manifest.Job)
+	} else if err != nil {
+		return err
 	}
-	for _, item := range found.items {
-		if err := item.remove(ctx); err != nil {
-			return interrupted(fmt.Errorf("remove %s: %w%s", item.name, err, item.advice))
-		}
-	}
-	if err := c.deleteObjects(ctx); err != nil {
-		return interrupted(err)
-	}
-	return nil
+	return teardown.Interrupted(c.deleteObjects(ctx))
 }
 
-// examine refuses a job that is in use, and otherwise finds what it has in other systems.
-func (c Command) examine(ctx context.Context, manifest *pb.Manifest) (inventory, error) {
-	invoked, err := health.Log{Store: *c.Store}.IsInvoked(ctx, manifest)
-	if err != nil {
-		return inventory{}, err
-	}
-	if invoked {
-		return inventory{}, invalid("job %q is running: a function has been invoked for it within the last three "+
-			"minutes. Remove the function or its schedule, wait for that long, and try again", manifest.Job)
-	}
-	notes, err := c.checkDependents(ctx, manifest)
-	if err != nil {
-		return inventory{}, err
-	}
-	found, err := c.findItems(ctx, manifest)
-	found.kept = append(found.kept, notes...)
-	return found, err
+// removeListed removes the objects that the user has confirmed, and reports those that must stay.
+func (c Command) removeListed(ctx context.Context, head checkpoint.Head, found *teardown.Inventory) error {
+	announced := len(found.Kept)
+	err := c.Remove(ctx, head, found, nil)
+	fmt.Fprint(c.User.Out, teardown.List("It also keeps", found.Kept[announced:]))
+	return err
 }
 
-func (c Command) describe(found inventory, stored objects, manifest *pb.Manifest) string {
-	var b strings.Builder
-	fmt.Fprintf(&b, "Removing job %q deletes:\n  %s\n", c.Store.Paths.Job(), c.describeObjects(stored, manifest))
-	for _, item := range found.items {
-		fmt.Fprintf(&b, "  %s\n", item.name)
-	}
-	if len(found.kept) > 0 {
-		fmt.Fprintf(&b, "It keeps:\n  %s\n", strings.Join(slices.Compact(found.kept), "\n  "))
-	}
-	b.WriteString("If the job is still deployed, its next start begins a new job.")
-	return b.String()
+func (c Command) action() request.Action {
+	return request.Action{Remove: true, DeleteRows: c.DeleteRows, Claim: c.Claim, Forget: c.Forget}
 }
 
-func (c Command) confirm(ctx context.Context, list string) error {
-	fmt.Fprintln(c.User.Out, list)
+func (c Command) lead(ctx context.Context) (objstore.Leadership, error) {
+	return lease.LockerOf(c.Store.Bucket, c.Store.Clock).Lead(ctx, c.Store.Paths.Prefix(), leaseTime, false)
+}
+
+// readHead returns no manifest if the job has never started, or is nearly gone.
+func (c Command) readHead(ctx context.Context) (checkpoint.Head, error) {
+	head, err := c.Store.ReadHeadToReplace(ctx)
+	if errors.Is(err, objstore.ErrNotFound) {
+		return checkpoint.Head{}, nil
+	}
+	return head, err
+}
+
+func (c Command) confirm(ctx context.Context, deleted, kept []string) error {
+	heading := fmt.Sprintf("Removing job %q deletes", c.Store.Paths.Job())
+	fmt.Fprint(c.User.Out, teardown.List(heading, deleted), teardown.List("It keeps", kept))
 	if !c.User.Yes && !c.User.Terminal {
 		return invalid("nothing has been deleted. Add --yes to remove the job")
 	}
@@ -159,28 +177,6 @@ func (c Command) confirm(ctx context.Context, list string) error {
 	return nil
 }
 
-// mark fences the job's processes, and keeps new ones from starting with what is left of the job.
-func (c Command) mark(ctx context.Context, head checkpoint.Head) error {
-	if head.Manifest.Instance.GetRemoving() {
-		return nil
-	}
-	marked := checkpoint.TakeOver(head.Manifest)
-	if marked.Instance == nil {
-		marked.Instance = &pb.Instance{}
-	}
-	marked.Instance.Removing = true
-	_, err := c.Store.Commit(ctx, marked, head.Version)
-	if base.KindOf(err) == base.Fenced {
-		return invalid("job %q is running: it has just committed. Remove its deployment, and try again", marked.Job)
-	}
-	return err
-}
-
 func invalid(format string, args ...any) error {
 	return base.WithKind(base.Invalid, fmt.Errorf(format, args...))
-}
-
-// interrupted returns the error of a removal that has begun. It has no kind, whatever its cause.
-func interrupted(err error) error {
-	return fmt.Errorf("%v\nThe job is partly removed, and cannot start. Repeat this command to complete the removal", err)
 }

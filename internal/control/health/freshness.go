@@ -71,11 +71,23 @@ func (l Log) Activity(ctx context.Context, manifest *pb.Manifest) State {
 	return l.activity(manifest, leader, p)
 }
 
-// IsInvoked reports whether a function has recently run the job. Between invocations, it leaves a
-// sign of life only if the job has views or mirrors.
-func (l Log) IsInvoked(ctx context.Context, manifest *pb.Manifest) (bool, error) {
-	p, err := l.readPulse(ctx, manifest)
-	return p.Invocation && p.isRecent(l.Store.Clock.Now()), err
+// MayRestart reports whether the bucket suggests that a schedule or a platform will start the job
+// again. An idle function leaves a sign of life only if the job has views or mirrors. The manifest
+// may be nil.
+func (l Log) MayRestart(ctx context.Context, manifest *pb.Manifest) (bool, error) {
+	p, err := l.lastPulse(ctx)
+	if err != nil {
+		return false, err
+	}
+	if p.Invocation && p.isRecent(l.Store.Clock.Now()) {
+		return true, nil
+	}
+	if objstore.LockerOf(l.Store.Bucket) != nil { // Nothing restarts a typical job in a local folder.
+		return false, nil
+	}
+	report, leader, err := l.report(ctx, cmp.Or(manifest, &pb.Manifest{}))
+	isLeased := leader != nil && (leader.Owner != "" || leader.IsInvocation) // perhaps by a killed process
+	return report.Failure != nil || (isLeased && manifest != nil), err
 }
 
 func (l Log) activity(manifest *pb.Manifest, leader objstore.Leader, p pulse) State {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/control/request"
 	"github.com/sabot-stream/sabot/objstore"
 )
 
@@ -94,6 +95,11 @@ func (l Log) Fail(ctx context.Context, failure *pb.Incident, term uint64, since 
 	manifest, version, err := l.Store.ReadBare(ctx)
 	if objstore.IsTransient(err) {
 		return err
+	}
+	if errors.Is(err, objstore.ErrNotFound) {
+		if requests, _ := request.Owner.Read(ctx, &l.Store); request.HasRemoval(requests) {
+			return nil // A broken deployment must not fill the bucket of a removed job again.
+		}
 	}
 	mark := manifest != nil && manifest.Term <= term
 	if !mark {

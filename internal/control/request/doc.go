@@ -15,5 +15,5 @@
 //   - The job does not trust a log. It ignores requests that are out of sequence, and refuses
 //     requests that fail [Log.Check].
 //
-// The package carries nothing out. Package startup does that.
+// The package carries nothing out. Packages startup and teardown do that.
 package request

@@ -134,7 +134,14 @@ type ReadManifest func(context.Context) (*pb.Manifest, error)
 // If it fails for any reason but ErrFull, the request may take effect all the same.
 func (l Log) Submit(ctx context.Context, store *checkpoint.Store, newest ReadManifest, r Request) (Request, error) {
 	r.ID = rand.Text()
-	err := l.update(ctx, store, newest, func(tail []Request, manifest *pb.Manifest) []Request {
+	unlessRemoving := func(ctx context.Context) (*pb.Manifest, error) {
+		manifest, err := newest(ctx)
+		if manifest.GetInstance().GetRemoving() && !r.Remove { // The write would drop the settled removal.
+			return nil, base.WithKind(base.Invalid, errors.New("the job is being removed"))
+		}
+		return manifest, err
+	}
+	err := l.update(ctx, store, unlessRemoving, func(tail []Request, manifest *pb.Manifest) []Request {
 		if contains(tail, r.ID) || l.OutcomeOf(manifest, r.ID) != nil {
 			return nil // Only the response to the previous write was lost.
 		}

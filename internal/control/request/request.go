@@ -1,7 +1,9 @@
 package request
 
 import (
+	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/dustin/go-humanize/english"
@@ -31,6 +33,21 @@ type Action struct {
 	RepairRows []Rows   `json:"repair_rows,omitempty"` // rows of mirrored tables to read again
 	Claim      bool     `json:"claim,omitempty"`       // take over the resources of another copy of the job
 	Forget     []string `json:"forget,omitempty"`      // unused resources to stop tracking
+
+	// Remove asks for the job's removal, to which Claim and Forget then apply; see package teardown.
+	Remove     bool `json:"remove,omitempty"`
+	DeleteRows bool `json:"delete_rows,omitempty"` // the removal also empties the destinations
+}
+
+// HasRemoval reports whether a log contains a removal, which may be settled.
+func HasRemoval(log []Request) bool {
+	return slices.ContainsFunc(log, func(r Request) bool { return r.Remove && r.ID != "" })
+}
+
+// IsTombstone reports whether the body of an object is a log that contains a removal.
+func IsTombstone(body []byte) bool {
+	var log []Request
+	return json.Unmarshal(body, &log) == nil && HasRemoval(log)
 }
 
 // Statement is the text of one statement, without a semicolon.
@@ -47,6 +64,12 @@ func (a Action) IsRepair() bool { return len(a.flags())+len(a.RepairRows) > 0 }
 func (a Action) HasOnlyRows() bool { return len(a.RepairRows) > 0 && len(a.flags()) == 0 }
 
 func (a Action) flags() (flags []string) {
+	if a.Remove {
+		flags = append(flags, "sabot rm")
+	}
+	if a.DeleteRows {
+		flags = append(flags, "--delete-rows")
+	}
 	if a.StartOver {
 		flags = append(flags, "--fresh")
 	}

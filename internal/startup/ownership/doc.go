@@ -9,5 +9,5 @@
 // The manifest lists each resource before a worker can create it, so the job never loses track of
 // one. A resource leaves the list only after it has been removed, or when the user says so.
 //
-// The package changes no manifest in the bucket. Packages startup and removal commit its results.
+// The package changes no manifest in the bucket. Packages startup and teardown commit its results.
 package ownership

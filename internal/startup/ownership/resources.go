@@ -116,6 +116,12 @@ type Advancer interface {
 	IsAhead(context.Context, connectors.Resource, []connectors.Position) (bool, error)
 }
 
+// Lister is a connectors.ResourceAdmin that can find resources of which no bucket has a record.
+type Lister interface {
+	// List returns the names of all resources of a kind, and for each whether it is being read.
+	List(ctx context.Context, kind string) (map[string]bool, error)
+}
+
 // WasClaimed reports whether another job has taken over a resource of a manifest, so that it must stay. No
 // other job has a name that is derived from this instance.
 func WasClaimed(ctx context.Context, admin connectors.ResourceAdmin, r *pb.Resource, m *pb.Manifest) (bool, error) {
