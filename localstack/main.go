@@ -43,7 +43,7 @@ const (
 )
 
 func main() {
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM, syscall.SIGHUP)
 	defer stop()
 	if len(os.Args) < 2 || len(os.Args) > 3 || strings.HasPrefix(os.Args[1], "-") {
 		fmt.Fprintln(os.Stderr, "usage: localstack BOOTSTRAP [JOB_FILE]\nRun localstack/up, which builds the function.")
@@ -87,11 +87,11 @@ func run(ctx context.Context, f function) error {
 		}
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
-	servers := &servers{ended: cancel, log: &console{to: os.Stderr}}
-	defer servers.stop()
+	storage := &servers{ended: cancel, log: &console{to: os.Stderr}}
+	defer storage.stop()
 
 	// The bucket must exist before the function starts.
-	if err := servers.start(program("SABOT_MINIO", "minio"),
+	if err := storage.start(program("SABOT_MINIO", "minio"),
 		[]string{"server", filepath.Join(dir, "s3"), "--address", store, "--quiet"},
 		"MINIO_ROOT_USER="+user, "MINIO_ROOT_PASSWORD="+password, "MINIO_BROWSER=off", "MINIO_UPDATE=off"); err != nil {
 		return err
@@ -99,6 +99,13 @@ func run(ctx context.Context, f function) error {
 	if err := createBucket(ctx, endpoint); err != nil {
 		return err
 	}
+	defer func() {
+		if err := f.removeJob(endpoint); err != nil {
+			fmt.Fprintln(os.Stderr, "warning:", err)
+		}
+	}()
+	servers := &servers{ended: cancel, log: storage.log}
+	defer servers.stop()
 	if err := delayStore(ctx, servers, endpoint); err != nil {
 		return err
 	}

@@ -18,6 +18,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/testutil/doctest"
 	"github.com/sabot-stream/sabot/internal/testutil/miniotest"
 	"github.com/sabot-stream/sabot/internal/testutil/oracle"
+	"github.com/sabot-stream/sabot/internal/testutil/servertest"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/objstore/s3"
 )
@@ -154,6 +155,29 @@ func TestLocalStackServesFreshViews(t *testing.T) {
 		if err != nil || string(out) != fmt.Sprintln(i) {
 			t.Fatalf("after %d files, psql prints %q, %v", i, out, err)
 		}
+	}
+}
+
+func TestLocalStackLeavesNoSlot(t *testing.T) {
+	tier.Full(t)
+	db := servertest.StartPostgres(t).Database(t)
+	db.Exec("create table orders (id int primary key)")
+	const script = `CREATE MIRROR m FROM (connector = 'postgres', url = '${PG}', create = true);
+		CREATE MATERIALIZED VIEW total AS SELECT count(*) FROM m.orders`
+	job := filepath.Join(t.TempDir(), "shop.sql")
+	if err := os.WriteFile(job, []byte(script), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	const objects = `select slot_name from pg_replication_slots union all select pubname from pg_publication
+		union all select evtname from pg_event_trigger`
+	t.Run("while it runs", func(t *testing.T) {
+		startLocalStack(t, job, "SABOT_PARAM=", "PG="+db.URL)
+		if len(db.Rows(objects)) == 0 {
+			t.Error("the job has created nothing")
+		}
+	})
+	if left := db.Rows(objects); len(left) > 0 {
+		t.Errorf("the stack has left %q", left)
 	}
 }
 
