@@ -2,6 +2,7 @@ package run
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
@@ -42,6 +43,7 @@ type mainOptions[P any] struct {
 	buckets  []objstore.Scheme
 	query    view.QueryFunc
 	tracer   TracerFunc
+	https    *tls.Config
 
 	reconnectors []connectors.Reconnector
 }
@@ -88,6 +90,12 @@ func Queries[P any](f view.QueryFunc) Option[P] {
 // OpenTelemetry's libraries are large.
 func Tracing[P any](f TracerFunc) Option[P] {
 	return func(o *mainOptions[P]) { o.tracer = f }
+}
+
+// HTTPS makes the page and the metrics at --http require TLS, unless config is nil. Beyond loopback,
+// they then require a token too. Health checks and fresh reads still work without TLS.
+func HTTPS[P any](config *tls.Config) Option[P] {
+	return func(o *mainOptions[P]) { o.https = config }
 }
 
 // Main parses the command line, runs the job returned by build, and exits. The fields of P become
@@ -166,6 +174,7 @@ func (o mainOptions[P]) dispatch(ctx context.Context, line jobcmd.Line[P], stdou
 	}
 	opt := optionsOf(line.Engine, stdout, stderr, o.buckets)
 	opt.Query = o.query
+	opt.https = o.https
 	opt.NewTracer = o.tracer
 	opt.Reconnectors = o.reconnectors
 	switch c := line.Command.(type) {

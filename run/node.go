@@ -95,6 +95,7 @@ func (o *Options) process(job *sabot.Job) node.Process {
 		Telemetry: node.Telemetry{
 			HTTP:         o.HTTP,
 			HTTPToken:    o.HTTPToken,
+			HTTPS:        o.https,
 			ControlToken: o.tokenFile,
 			Pprof:        o.Pprof,
 			Query:        o.Query,

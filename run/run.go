@@ -3,6 +3,7 @@ package run
 import (
 	"cmp"
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -146,7 +147,8 @@ type Options struct {
 	tokenFile string
 	// autoMemory derives Memory from the cgroup or the machine, if it is 0.
 	autoMemory bool
-	onWait     func() // as in node.Process
+	https      *tls.Config // see HTTPS
+	onWait     func()      // as in node.Process
 }
 
 // defaults fills in default values and reports all invalid options at once.

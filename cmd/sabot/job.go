@@ -28,14 +28,23 @@ const errTwoJobs usageError = "the command line selects two jobs: give either on
 // jobFlags are the flags of every command that can load a job.
 type jobFlags struct{ jobcmd.Shared[jobs.Flags] }
 
-// executeFile runs a command of the job in file. If that is empty, the flags select the job.
-func (f jobFlags) executeFile(ctx context.Context, k *kong.Context, file string, c jobcmd.Command) error {
+// line returns a command of the job in file. If that is empty, the flags select the job.
+func (f jobFlags) line(k *kong.Context, file string, c jobcmd.Command) (jobcmd.Line[jobs.Flags], error) {
 	line := jobcmd.Line[jobs.Flags]{Params: f.Params, Engine: f.Engine, Command: c}
 	if file != "" {
 		if onCommandLine(k, "job-file") {
-			return usageError(fmt.Sprintf("%s and --job-file both select a job: use one of them", file))
+			return line, usageError(fmt.Sprintf("%s and --job-file both select a job: use one of them", file))
 		}
 		line.Params.JobFile = file
+	}
+	return line, nil
+}
+
+// executeFile runs the command that line returns.
+func (f jobFlags) executeFile(ctx context.Context, k *kong.Context, file string, c jobcmd.Command) error {
+	line, err := f.line(k, file, c)
+	if err != nil {
+		return err
 	}
 	return exitCode(jobrun.Execute(ctx, line, k.Stdout, k.Stderr, jobs.Flags.Build, jobs.Options("")...))
 }
@@ -61,25 +70,54 @@ func (j jobFile) execute(ctx context.Context, k *kong.Context, c jobcmd.Command)
 type runCmd struct {
 	jobFile
 	Own jobcmd.Run `embed:""`
-	SQL string     `name:"sql" env:"-" help:"Also serve Postgres clients at this loopback address, for as long as the job runs." placeholder:"HOST:PORT"`
+	SQL string     `name:"sql" env:"-" help:"Also serve Postgres clients at this address, for as long as the job runs. The server's certificate also protects the page." placeholder:"HOST:PORT"`
+
+	Security sqlcmd.Security `embed:""`
 }
 
 // Run runs the whole job.
 func (c runCmd) Run(ctx context.Context, k *kong.Context) error {
-	if c.SQL == "" {
-		return c.execute(ctx, k, c.Own)
+	if c.SQL != "" {
+		return c.runWithServer(ctx, k)
 	}
-	stop, err := sqlcmd.ServeBeside(ctx, c.SQL, c.Engine.Bucket, sqlcmd.Process{Err: k.Stderr, Buckets: jobs.Buckets()})
+	// In the environment, they may be meant for a SQL server or a coordinator.
+	if onCommandLine(k, "password-file", "tls-cert", "tls-key") {
+		return usageError("--password-file, --tls-cert and --tls-key have no effect without --sql")
+	}
+	return c.execute(ctx, k, c.Own)
+}
+
+func (c runCmd) runWithServer(ctx context.Context, k *kong.Context) error {
+	line, err := c.line(k, fileOf(c.File), c.Own)
+	if err != nil {
+		return err
+	}
+	memory, _ := c.Engine.MemoryLimit()
+	server, err := sqlcmd.ListenBeside(ctx, sqlcmd.BesideOptions{
+		Listen:    c.SQL,
+		Security:  c.Security,
+		Bucket:    c.Engine.Bucket,
+		Memory:    memory,
+		LogFormat: c.Engine.LogFormat,
+	}, sqlcmd.Process{Err: k.Stderr, Buckets: jobs.Buckets()})
 	if sabot.KindOf(err) == sabot.Invalid {
 		return usageError(err.Error())
 	} else if err != nil {
 		return err
 	}
-	exit := c.execute(ctx, k, c.Own)
-	if err := stop(); err != nil {
+	buildAndServe := func(f jobs.Flags) *sabot.Job {
+		job := f.Build()
+		if name := cmp.Or(c.Engine.As, job.Name()); name != "" { // a job without a name is about to be refused
+			server.Serve(ctx, name)
+		}
+		return job
+	}
+	options := append(jobs.Options(""), jobrun.HTTPS[jobs.Flags](server.TLS()))
+	code := jobrun.Execute(ctx, line, k.Stdout, k.Stderr, buildAndServe, options...)
+	if err := server.Close(); err != nil {
 		fmt.Fprintln(k.Stderr, "error: stop the SQL server:", err)
 	}
-	return exit
+	return exitCode(code)
 }
 
 type coordinatorCmd struct {

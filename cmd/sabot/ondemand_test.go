@@ -191,8 +191,3 @@ func followInit(t *testing.T, variable, url string, exec func(...string)) {
 		t.Errorf("the job has failed:\n%s", j.log())
 	}
 }
-
-func TestServerBesideAJobIsLocal(t *testing.T) {
-	t.Chdir(t.TempDir())
-	says(t, 2, strings.Fields("run job.sql --sql 0.0.0.0:0"), "listen on 127.0.0.1, or run sabot sql --listen")
-}

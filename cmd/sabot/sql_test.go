@@ -16,3 +16,10 @@ func TestSQLRunsEachCommandOnTheLocalBucket(t *testing.T) {
 		t.Errorf("exit %d, want the results of both commands:\n%s", code, &out)
 	}
 }
+
+func TestRunRefusesAnUnprotectedServer(t *testing.T) {
+	t.Chdir(t.TempDir())
+	says(t, 2, []string{"run", "job.sql", "--sql=:0", "--tls-cert=self-signed"}, "needs --password-file, and TLS")
+	says(t, 2, []string{"run", "job.sql", "--sql=:0", "--password-file=users"}, "needs --password-file, and TLS")
+	says(t, 2, []string{"run", "job.sql", "--tls-cert=self-signed"}, "no effect without --sql")
+}

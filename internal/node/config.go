@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"crypto/tls"
 	"io"
 	"log/slog"
 	"time"
@@ -55,6 +56,7 @@ type Process struct {
 type Telemetry struct {
 	HTTP      string
 	HTTPToken string
+	HTTPS     *tls.Config // see telemetry.Endpoints.TLS
 	// ControlToken is the file with the token that enables actions in the web UI; empty: $SABOT_TOKEN.
 	ControlToken string
 	Pprof        bool

@@ -74,7 +74,7 @@ func (o *observer) serve(ctx context.Context, p Process, bucket objstore.Bucket,
 		Clock:        p.Clock,
 	})
 	e := telemetry.Endpoints{Token: readToken, Pprof: p.Telemetry.Pprof, Page: page, Started: a.started.Load,
-		Sync: &a.syncs}
+		Sync: &a.syncs, TLS: p.Telemetry.HTTPS}
 	if a.advisor != nil {
 		e.Extra = map[string]http.Handler{"GET /v1/scaling": a.advisor}
 	}
@@ -87,7 +87,11 @@ func (o *observer) serve(ctx context.Context, p Process, bucket objstore.Bucket,
 	if host, port, err := net.SplitHostPort(at); err == nil && net.ParseIP(host).IsUnspecified() {
 		at = net.JoinHostPort("localhost", port)
 	}
-	p.Notice(fmt.Sprintf("The job's page is at http://%s/.", at))
+	scheme := "http"
+	if e.TLS != nil {
+		scheme = "https"
+	}
+	p.Notice(fmt.Sprintf("The job's page is at %s://%s/.", scheme, at))
 	// Stop the server first, because requests use the state views that the page closes.
 	o.stops = append(o.stops, stopServer, func() { page.Close() })
 	return nil

@@ -1,13 +1,14 @@
 package sqlcmd
 
 import (
+	"cmp"
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
-	"log/slog"
 	"net"
 
-	"github.com/sabot-stream/sabot/internal/base/secret"
+	"github.com/sabot-stream/sabot/internal/base/memlimit"
 	"github.com/sabot-stream/sabot/internal/sql/server"
 	"github.com/sabot-stream/sabot/internal/sql/session"
 	"github.com/sabot-stream/sabot/objstore/bucketurl"
@@ -16,42 +17,82 @@ import (
 // besideConnections limits the clients of a server that shares its process with a job.
 const besideConnections = 100
 
-// ServeBeside starts a server for the jobs in a bucket, in a process that also runs one of them. It creates
-// the bucket if that is a folder. The caller must call stop.
-//
-// The server has no users, so the address must be loopback. Each statement has the limits of a server, but the
-// job keeps control of the memory of the process.
-func ServeBeside(ctx context.Context, listen, bucket string, p Process) (stop func() error, err error) {
-	address, err := net.ResolveTCPAddr("tcp", listen)
+// BesideOptions configure the server of a process that also runs a job.
+type BesideOptions struct {
+	Listen    string
+	Security  Security
+	Bucket    string
+	Memory    int64 // the job's --memory in bytes; 0: the default
+	LogFormat string
+}
+
+// Beside is a server that shares its process, and therefore the job's secrets, with a job. It has
+// neither a startup script nor connectors, so none of its sessions can read a variable or a file.
+type Beside struct {
+	listener net.Listener
+	sessions session.Options
+	server   server.Options
+	stop     func() error
+}
+
+// ListenBeside binds the address and opens the bucket, which it creates if that is a folder.
+// Clients wait until Serve is called. The caller must call Close.
+func ListenBeside(ctx context.Context, o BesideOptions, p Process) (*Beside, error) {
+	address, err := net.ResolveTCPAddr("tcp", o.Listen)
 	if err != nil {
 		return nil, usage("--sql: %v", err)
 	}
-	if !address.IP.IsLoopback() {
-		return nil, usage("other machines can reach %s: listen on 127.0.0.1, or run sabot sql --listen, which has "+
-			"passwords and TLS", listen)
-	}
-	opt, err := Flags{Listen: listen}.options()
-	if err != nil {
+	b := &Beside{}
+	if b.sessions, err = (Flags{Listen: o.Listen}).options(); err != nil {
 		return nil, err
 	}
-	opt.Log = slog.New(slog.NewTextHandler(p.Err, &slog.HandlerOptions{ReplaceAttr: secret.RedactAttr}))
-	l, err := net.ListenTCP("tcp", address)
-	if err != nil {
+	b.sessions.Log = newLogger(p.Err, o.LogFormat)
+	b.server = server.Options{Connections: besideConnections, Log: b.sessions.Log}
+	b.limitMemory(cmp.Or(o.Memory, memlimit.Default()))
+	if err := o.Security.secure(address, &b.server); err != nil {
+		return nil, err
+	}
+	if b.listener, err = net.ListenTCP("tcp", address); err != nil {
 		return nil, usage("--sql: %v", err)
 	}
-	if opt.Bucket, err = bucketurl.Open(ctx, bucket, p.Buckets...); err != nil {
-		return nil, errors.Join(err, l.Close())
+	b.stop = b.listener.Close
+	if b.sessions.Bucket, err = bucketurl.Open(ctx, o.Bucket, p.Buckets...); err != nil {
+		return nil, errors.Join(err, b.stop())
 	}
-	db := session.Open(opt)
-	fmt.Fprintf(p.Err, "Serving SQL on %s\n", l.Addr())
+	fmt.Fprintf(p.Err, "Serving SQL on %s\n", b.listener.Addr())
+	return b, nil
+}
 
+// limitMemory derives the clients' limits from the process's limit. The job stops if the process
+// exceeds its limit, so statements must fail well before that.
+func (b *Beside) limitMemory(process int64) {
+	b.sessions.Memory = process / 5
+	b.sessions.Shared = process / 4
+	b.server.Memory = b.sessions.Memory
+	b.server.Heap = process / 3 * 2
+}
+
+// TLS returns the server's configuration, or nil if it has no certificate.
+func (b *Beside) TLS() *tls.Config { return b.server.TLS }
+
+// Serve starts to accept clients. It must be called at most once.
+//
+// A server with users shows only the given job. The credentials of a deployed job may cover the
+// jobs that it follows, but its clients must not inherit that access. They do not cover the
+// remaining jobs, on which every query of the catalog would fail.
+func (b *Beside) Serve(ctx context.Context, job string) {
+	if b.server.Users != nil {
+		b.sessions.Job = job
+	}
+	db := session.Open(b.sessions)
 	ctx, cancel := context.WithCancel(ctx)
 	ended := make(chan error, 1)
-	go func() {
-		ended <- server.Serve(ctx, l, db, server.Options{Connections: besideConnections, Memory: opt.Memory, Log: opt.Log})
-	}()
-	return func() error {
+	go func() { ended <- server.Serve(ctx, b.listener, db, b.server) }()
+	b.stop = func() error {
 		cancel()
-		return errors.Join(<-ended, db.Close(), opt.Bucket.Close())
-	}, nil
+		return errors.Join(<-ended, db.Close())
+	}
 }
+
+// Close disconnects the clients, and waits for their statements to end.
+func (b *Beside) Close() error { return errors.Join(b.stop(), b.sessions.Bucket.Close()) }

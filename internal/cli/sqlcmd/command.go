@@ -51,13 +51,11 @@ type Flags struct {
 
 	DisableRule []string `env:"-" help:"Turn off an optimization of queries, such as index-scan." placeholder:"RULE"`
 
-	Listen         string `group:"Server" env:"-" help:"Serve Postgres clients at this address, after running -f or -c." placeholder:"HOST:PORT"`
-	PasswordFile   string `group:"Server" help:"File with the users, their passwords and their grants, or with one password; env:NAME reads a variable. Required beyond loopback." placeholder:"FILE"`
-	TLSCert        string `group:"Server" name:"tls-cert" and:"tls" help:"Certificate in PEM format, or env:NAME. Clients must then use TLS. Required beyond loopback." placeholder:"FILE"`
-	TLSKey         string `group:"Server" name:"tls-key" and:"tls" help:"Private key of the certificate, or env:NAME." placeholder:"FILE"`
-	MaxConnections int    `group:"Server" help:"Maximum number of clients (default ${default})." default:"250" placeholder:"N"`
-	HTTP           string `group:"Server" help:"Listen address for /metrics, /livez, /readyz and /startupz (default: none)." placeholder:"HOST:PORT"`
-	HTTPTokenFile  string `group:"Server" name:"http-token-file" help:"File with the bearer token for /metrics (default: the token itself in $SABOT_HTTP_TOKEN)." placeholder:"FILE"`
+	Listen         string   `group:"Server" env:"-" help:"Serve Postgres clients at this address, after running -f or -c." placeholder:"HOST:PORT"`
+	Security       Security `group:"Server" embed:""`
+	MaxConnections int      `group:"Server" help:"Maximum number of clients (default ${default})." default:"250" placeholder:"N"`
+	HTTP           string   `group:"Server" help:"Listen address for /metrics, /livez, /readyz and /startupz (default: none)." placeholder:"HOST:PORT"`
+	HTTPTokenFile  string   `group:"Server" name:"http-token-file" help:"File with the bearer token for /metrics (default: the token itself in $SABOT_HTTP_TOKEN)." placeholder:"FILE"`
 }
 
 // localBucket is the default bucket of sabot run.
@@ -120,11 +118,7 @@ func (f Flags) run(ctx context.Context, p Process) (err error) {
 		}
 		defer opt.Bucket.Close()
 	}
-	redacted := &slog.HandlerOptions{ReplaceAttr: secret.RedactAttr}
-	opt.Log = slog.New(slog.NewTextHandler(p.Err, redacted))
-	if f.LogFormat == "json" {
-		opt.Log = slog.New(slog.NewJSONHandler(p.Err, redacted))
-	}
+	opt.Log = newLogger(p.Err, f.LogFormat)
 	var heap int64
 	if f.Listen != "" {
 		heap = f.limitServer(&opt)
@@ -159,6 +153,14 @@ func (f Flags) run(ctx context.Context, p Process) (err error) {
 	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	return f.serve(ctx, db, r, opt, heap, m)
+}
+
+func newLogger(to io.Writer, format string) *slog.Logger {
+	redacted := &slog.HandlerOptions{ReplaceAttr: secret.RedactAttr}
+	if format == "json" {
+		return slog.New(slog.NewJSONHandler(to, redacted))
+	}
+	return slog.New(slog.NewTextHandler(to, redacted))
 }
 
 // options resolves the limits. A server has lower limits, because its clients share the machine.

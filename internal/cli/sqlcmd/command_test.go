@@ -55,6 +55,8 @@ func TestScripts(t *testing.T) {
 		{"--memory much", "", 2, "", "--memory"},
 		{"-f missing.sql", "", 2, "", "missing.sql"},
 		{"--listen :0", "", 2, "", "--password-file, and TLS with --tls-cert and --tls-key"},
+		{"--listen :0 --tls-cert self-signed", "", 2, "", "needs --password-file"},
+		{"--listen 127.0.0.1:0 --tls-key key", "", 2, "", "must be used together"},
 	} {
 		var out, errs strings.Builder
 		code := runWith(t.Context(), Process{In: strings.NewReader(c.input), Out: &out, Err: &errs},

@@ -8,7 +8,6 @@ import (
 	"net"
 	"os"
 
-	"github.com/sabot-stream/sabot/internal/base/envfile"
 	"github.com/sabot-stream/sabot/internal/base/memlimit"
 	"github.com/sabot-stream/sabot/internal/cli/sqlshell"
 	"github.com/sabot-stream/sabot/internal/sql/server"
@@ -22,8 +21,11 @@ func (f Flags) serve(ctx context.Context, db *session.DB, r *sqlshell.Runner, li
 	if err != nil {
 		return usage("--listen: %v", err)
 	}
+	if f.MaxConnections < 1 {
+		return usage("--max-connections must be at least 1")
+	}
 	opt := server.Options{Connections: f.MaxConnections, Memory: limits.Memory, Heap: heap, Log: limits.Log}
-	if err := f.secure(address, &opt); err != nil {
+	if err := f.Security.secure(address, &opt); err != nil {
 		return err
 	}
 	if f.Command != nil || f.File != "" {
@@ -54,33 +56,4 @@ func (f Flags) limitServer(opt *session.Options) (heap int64) {
 		heap, opt.Shared = server.LimitProcess(total)
 	}
 	return heap
-}
-
-// secure loads the users and the certificate. Both are required unless the address is loopback.
-func (f Flags) secure(address *net.TCPAddr, opt *server.Options) error {
-	switch {
-	case !address.IP.IsLoopback() && (f.PasswordFile == "" || f.TLSCert == ""):
-		return usage("other machines can reach %s, so the server needs --password-file, and TLS with --tls-cert and "+
-			"--tls-key. To serve only this machine, listen on 127.0.0.1", f.Listen)
-	case f.MaxConnections < 1:
-		return usage("--max-connections must be at least 1")
-	}
-	if f.PasswordFile != "" {
-		text, err := envfile.Read(f.PasswordFile)
-		if err != nil {
-			return usage("--password-file: %v", err)
-		}
-		opt.Users, err = server.ParseUsers(string(text))
-		if err != nil {
-			return usage("--password-file %s: %v", f.PasswordFile, err)
-		}
-	}
-	if f.TLSCert != "" {
-		config, err := renewingTLS(f.TLSCert, f.TLSKey, opt.Log)
-		if err != nil {
-			return usage("--tls-cert and --tls-key: %v", err)
-		}
-		opt.TLS = config
-	}
-	return nil
 }

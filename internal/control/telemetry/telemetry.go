@@ -22,6 +22,7 @@ package telemetry
 
 import (
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"net"
@@ -150,6 +151,7 @@ type Endpoints struct {
 	Sync  http.Handler            // if set, gets POST /v1/sync, and authorizes that itself
 
 	Started func() bool // if set, decides the response of /startupz
+	TLS     *tls.Config // if set, required except for probes and Sync; beyond loopback, so is Token
 }
 
 // Serve starts an HTTP server at addr and returns its actual address. The caller must call stop,
@@ -158,6 +160,11 @@ func (p *Process) Serve(ctx context.Context, addr string, e Endpoints) (at strin
 	l, err := net.Listen("tcp", addr)
 	if err != nil {
 		return "", nil, base.WithKind(base.Invalid, fmt.Errorf("listen for HTTP: %w", err))
+	}
+	if e.TLS != nil && !e.Token.Set() && !l.Addr().(*net.TCPAddr).IP.IsLoopback() {
+		_ = l.Close() // it has accepted nothing
+		return "", nil, base.WithKind(base.Invalid, fmt.Errorf("other machines can reach %s, so the page and the "+
+			"metrics need a token in --http-token-file or $SABOT_HTTP_TOKEN", addr))
 	}
 	mux := http.NewServeMux()
 	own := requireToken(e.Token, p.Handler(e.Pprof, e.Extra))
@@ -178,6 +185,9 @@ func (p *Process) Serve(ctx context.Context, addr string, e Endpoints) (at strin
 		MaxHeaderBytes:    16 << 10,
 		ReadHeaderTimeout: 5 * time.Second,
 		BaseContext:       func(net.Listener) context.Context { return ctx },
+	}
+	if e.TLS != nil {
+		l = requireTLS(srv, l, e.TLS)
 	}
 	done := make(chan struct{})
 	go func() {
