@@ -178,6 +178,10 @@ func (o mainOptions[P]) dispatch(ctx context.Context, line jobcmd.Line[P], stdou
 	opt.NewTracer = o.tracer
 	opt.Reconnectors = o.reconnectors
 	switch c := line.Command.(type) {
+	case jobcmd.Run:
+		if c.CloudWatch {
+			opt.Probes.Metrics = stdout
+		}
 	case jobcmd.Check:
 		return executeCheck(ctx, c, opt, secret.Writer(stdout), job)
 	case jobcmd.Preview:
@@ -234,6 +238,7 @@ func (o mainOptions[P]) execute(ctx context.Context, line jobcmd.Line[P], opt Op
 		progress := func(ctx context.Context, stats func() (worker.Stats, bool)) { showProgress(ctx, stdout, stats) }
 		res, err = runStandalone(ctx, job, opt, progress)
 	}
+	opt.reportIfFailed(ctx, job, err)
 	onSignal := "Stopped " + res.position() + ". Run the same command again to resume."
 	onStop := "Drained " + res.position() + ". All output is published, and a changed job can resume."
 	if len(res.Waiting) > 0 {

@@ -55,13 +55,19 @@ func executeCoordinator(ctx context.Context, f jobcmd.Coordinator, opt Options, 
 	}
 	res, err := Coordinate(ctx, job, opt, endpoint.Network())
 	endpoint.Close(err)
-	if f.CloudWatch && err != nil && ctx.Err() == nil && sabot.KindOf(err) != sabot.Fenced {
-		// A write error must not mask the job's error.
-		_ = cloudwatch.Write(stdout, cmp.Or(opt.As, job.Name()), time.Now(), nil, cloudwatch.Failed(true))
-	}
+	opt.reportIfFailed(ctx, job, err)
 	return printResult(textReporter{stdout, stderr}, res, err,
 		"Stopped. The job continues under another coordinator, or resumes when this one is started again.",
 		"Stopped "+res.position()+". Start the coordinator and workers again to resume.")
+}
+
+// reportIfFailed writes the metric Failed for a process with --cloudwatch, unless it has ended
+// cleanly, by a signal or by a takeover.
+func (o *Options) reportIfFailed(ctx context.Context, job *sabot.Job, err error) {
+	if o.Probes.Metrics != nil && err != nil && ctx.Err() == nil && sabot.KindOf(err) != sabot.Fenced {
+		// A write error must not mask the job's error.
+		_ = cloudwatch.Write(o.Probes.Metrics, cmp.Or(o.As, job.Name()), time.Now(), nil, cloudwatch.Failed(true))
+	}
 }
 
 // executeWorker runs the worker subcommand and returns the exit code.

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -17,30 +18,33 @@ import (
 // reportInterval ensures a data point in each minute, which is the period of CloudWatch alarms.
 const reportInterval = 30 * time.Second
 
-// reportMetrics writes the coordinator's CloudWatch metrics until ctx is canceled. last has the
-// counts that need no report.
-func reportMetrics(ctx context.Context, h *host, to io.Writer, d *coord.Driver, last counts) {
+// reportMetrics writes the CloudWatch metrics of a term until ctx is canceled.
+func (l *leader) reportMetrics(ctx context.Context, d *coord.Driver) {
+	h := l.host
+	to := l.starter.metrics
 	// The last report follows the cancellation, so that no dead letter goes unreported.
 	for running := true; running; {
 		running = h.Clock.Sleep(ctx, reportInterval) == nil
 		now := h.Clock.Now()
 		report := cloudwatch.Health{Failed: h.activity.monitor.Failing(), Stalled: h.activity.monitor.Stalled()}
 		if manifest := d.Manifest(); manifest != nil {
-			report.DeadLetters, report.LateRows = manifest.Dead-last.dead, manifest.Late-last.late
+			report.DeadLetters, report.LateRows = l.takeUnreported(countsOf(manifest))
 			report.Failed = report.Failed || checkpoint.HasFailedResults(manifest)
 			report.FilesSetAside = checkpoint.FilesSetAside(manifest)
 			report.FailingRows = checkpoint.FailingRows(manifest)
 			report.DamagedObjects = manifest.Damage.GetObjects()
-			last = countsOf(manifest)
 		}
+		lag := time.Duration(-1)
 		if st, err := statusOf(d); err == nil { // fails once the driver has returned
 			report.SlowSinks = mirrors.Slowest(mirrors.Planned(d.Manifest()), slowSinks(st.Backlogs))
 			report.Retained = cloudwatch.RetainedOf(st.RetainedLogs())
+			_, lag = autoscale.SampleOf(st, now)
 		}
 		metrics := report.Metrics()
-		if s, ok := h.activity.advisor.Decision(); ok {
-			metrics = append(metrics, scalingMetrics(s)...)
+		if lag >= 0 {
+			metrics = append(metrics, cloudwatch.Metric{Name: "LagSeconds", Unit: "Seconds", Value: lag.Seconds()})
 		}
+		metrics = append(metrics, scalingMetrics(h.activity.advisor)...)
 		err := errors.Join(
 			cloudwatch.Write(to, h.Job.Name, now, nil, metrics...),
 			cloudwatch.WriteSlowSinks(to, h.Job.Name, now, report.SlowSinks))
@@ -50,6 +54,17 @@ func reportMetrics(ctx context.Context, h *host, to io.Writer, d *coord.Driver, 
 	}
 }
 
+// takeUnreported returns the dead letters and late rows since the previous call, which may have
+// been in an earlier term. Each new client view begins a term, and must not raise old alarms again.
+func (l *leader) takeUnreported(now counts) (dead, late int64) {
+	last := cmp.Or(l.reported, l.starter.first)
+	l.reported = &now
+	if last.run != now.run {
+		return now.dead, now.late
+	}
+	return max(0, now.dead-last.dead), max(0, now.late-last.late)
+}
+
 // reportWaiting writes the metrics of a healthy idle job, because silence would raise an alarm.
 func reportWaiting(h *host, to io.Writer, now time.Time) {
 	if err := cloudwatch.Write(to, h.Job.Name, now, nil, cloudwatch.Health{}.Metrics()...); err != nil {
@@ -57,19 +72,16 @@ func reportWaiting(h *host, to io.Writer, now time.Time) {
 	}
 }
 
-// scalingMetrics returns the autoscaling metrics, omitting unknown values.
-func scalingMetrics(s autoscale.Decision) (out []cloudwatch.Metric) {
-	if s.LagSeconds != nil {
-		out = append(out, cloudwatch.Metric{Name: "LagSeconds", Unit: "Seconds", Value: *s.LagSeconds})
+// scalingMetrics returns the metric for autoscaling, if it is known. Only a cluster has an advisor.
+func scalingMetrics(advisor *autoscale.Advisor) []cloudwatch.Metric {
+	if advisor == nil {
+		return nil
 	}
-	if s.Present > 0 {
-		out = append(out, cloudwatch.Metric{
-			Name:  "WantedWorkersPercent",
-			Unit:  "Percent",
-			Value: wantedPercent(s.Workers, s.Present),
-		})
+	s, ok := advisor.Decision()
+	if !ok || s.Present == 0 {
+		return nil
 	}
-	return out
+	return []cloudwatch.Metric{{Name: "WantedWorkersPercent", Unit: "Percent", Value: wantedPercent(s.Workers, s.Present)}}
 }
 
 // wantedPercent returns wanted as a percentage of present. Application Auto Scaling multiplies the

@@ -107,7 +107,7 @@ type Execution struct {
 
 // Probes let tests observe a process, and inject faults. Each may be nil.
 type Probes struct {
-	Metrics   io.Writer                                 // receives a coordinator's metrics for CloudWatch
+	Metrics   io.Writer                                 // receives the leader's metrics for CloudWatch
 	OnState   func(worker.StateStats)                   // receives statistics of state reads
 	OnFetched func(fetch.Stats)                         // receives the fetcher's statistics at the end
 	CacheFile func(path string) (diskcache.File, error) // replaces os.OpenFile for the disk cache

@@ -109,13 +109,7 @@ func (c Coordinator) runTerm(ctx context.Context, l *leader) (Outcome, error) {
 		}
 		return nil
 	}
-	report := func(ctx context.Context) error {
-		if c.Metrics != nil {
-			reportMetrics(ctx, l.host, c.Metrics, t.driver, *l.starter.first)
-		}
-		return nil
-	}
-	outcome, err := l.run(ctx, t, accept, sampleLoad, report)
+	outcome, err := l.run(ctx, t, accept, sampleLoad)
 	if err == nil && outcome.finished() && start.MoreInput {
 		c.Notice("There is more input: start the coordinator and the workers again to read it.")
 	}

@@ -31,6 +31,7 @@ type leader struct {
 	grace func() time.Duration
 	// hasRequests is set if the current term ends because requests are pending.
 	hasRequests atomic.Bool
+	reported    *counts // at the last report to CloudWatch; nil before the first
 }
 
 // term is one period of leadership, from a start to the end of its driver.
@@ -95,6 +96,12 @@ func (l *leader) run(ctx context.Context, t term, companions ...func(context.Con
 	defer stop(nil)
 	if l.starter.retrier.limitOutage {
 		companions = append(companions, func(ctx context.Context) error { return l.host.watchOutages(ctx, t.driver) })
+	}
+	if l.starter.metrics != nil {
+		companions = append(companions, func(ctx context.Context) error {
+			l.reportMetrics(ctx, t.driver)
+			return nil
+		})
 	}
 	var running sync.WaitGroup
 	for _, companion := range append(companions, l.host.clock.watch) {

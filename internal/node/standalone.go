@@ -31,6 +31,7 @@ func (s Standalone) Run(ctx context.Context) (_ Outcome, err error) {
 	defer h.close()
 	defer func() { err = h.afterRemoval(ctx, err, s.Wait && !s.Flags.UntilIdle) }()
 	starter := newStarter(h, s.Coordination, patience{limitFirstResponse: true, limitOutage: s.Flags.UntilIdle})
+	starter.metrics = s.Metrics
 	defer starter.close()
 	executor := newExecutor(h, s.Execution)
 	defer executor.close()

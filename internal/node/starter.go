@@ -34,7 +34,7 @@ type starter struct {
 	retrier   *retrier
 	admission *admission // nil unless the process is an invocation
 	flags     startup.Flags
-	metrics   io.Writer // receives CloudWatch metrics while the job waits for input; may be nil
+	metrics   io.Writer // receives CloudWatch metrics; may be nil
 
 	next         startup.Attempt // with which the next start begins
 	first        *counts         // at the first start that succeeded; nil until then

@@ -12,7 +12,9 @@ import (
 )
 
 // Run is the command that runs a whole job in one process.
-type Run struct{}
+type Run struct {
+	CloudWatch bool `name:"cloudwatch" help:"Write metrics to standard output in CloudWatch's embedded metric format."`
+}
 
 // Healthcheck is the command that asks another process whether it has started.
 type Healthcheck struct{}
