@@ -86,6 +86,12 @@ func TestKubernetes(t *testing.T) {
 		bucket, secrets)
 	w.aws.checkReadOnly(eks.role("copy-sql"), bucket)
 
+	single := (&kubelet{apiServer: api, release: "single", identity: eks.env, program: jobFile.program}).run("job")
+	single.probe(single.ReadinessProbe, http.StatusOK)
+	url := "postgres://ann:sesame@" + single.addrs["postgres"] + "/single?sslmode=require"
+	single.awaitAnswer(url, "create materialized view single.doubled as select 2 * sum as n from single.total", "CREATE")
+	single.awaitAnswer(url, "table single.doubled", "2\n")
+
 	// An upgrade must keep the token, or running workers could not reach the new coordinators.
 	token := api.secret("copy-control-token", "token")
 	w.apply(folder, append(settings, "-var", "note=new")...)
@@ -115,7 +121,7 @@ func checkRenderedCharts(api apiServer) {
 		"github.com/prometheus-operator/prometheus-operator@v0.85.0", "example/prometheus-operator-crd")
 	header := regexp.MustCompile(`(?s)apiVersion: (\S+)\nkind: (\S+).*?\n  name: (\S+)`)
 	plural := strings.NewReplacer("policys/", "policies/", "/apis/v1/", "/api/v1/")
-	for _, name := range []string{"program", "jobfile", "sql"} {
+	for _, name := range []string{"program", "jobfile", "sql", "container"} {
 		for text := range strings.SplitSeq(read(api.t, "../deploy/helm/testdata/"+name+".golden.yaml"), "\n---\n") {
 			m := header.FindStringSubmatch(text)
 			path := plural.Replace(fmt.Sprintf("/apis/%s/namespaces/default/%ss/%s", m[1], strings.ToLower(m[2]), m[3])) +

@@ -3,6 +3,9 @@
 from moto.applicationautoscaling.responses import ApplicationAutoScalingResponse
 from moto.awslambda.models import LambdaBackend
 from moto.core.authorization import ActionAuthenticatorMixin
+from moto.ecs.exceptions import ClusterNotFoundException
+from moto.ecs.models import Service
+from moto.ecs.responses import EC2ContainerServiceResponse
 from moto.glue.responses import GlueResponse
 from moto.secretsmanager.responses import SecretsManagerResponse
 from moto.ssm.responses import SimpleSystemManagerResponse
@@ -17,6 +20,25 @@ SecretsManagerResponse._determine_resource = lambda self: self._get_param("Secre
 SimpleSystemManagerResponse._determine_resource = (
     lambda self: self._get_param("Name") or (self._get_param("Names") or ["*"])[0]
 )
+
+create_service = Service.__init__
+
+
+def create_steady_service(self, *args, **kwargs):
+    """The tests start the tasks after apply, which must therefore not wait for them."""
+    create_service(self, *args, **kwargs)
+    self.running_count, self.pending_count = self.desired_count, 0
+    for deployment in self.deployments:
+        del deployment["createdAt"]  # or the provider would ask for its status, which moto lacks
+
+
+def hide_tasks(self):
+    """Keeps explain-rollout from waiting too."""
+    raise ClusterNotFoundException
+
+
+Service.__init__ = create_steady_service
+EC2ContainerServiceResponse.list_tasks = hide_tasks
 
 authorize = ActionAuthenticatorMixin._authenticate_and_authorize_action
 

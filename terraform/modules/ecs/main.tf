@@ -1,9 +1,10 @@
-# A job on ECS with Fargate: coordinators, and as many workers as its load needs.
+# A job on ECS with Fargate: either one container that also serves SQL, or coordinators and as many workers as the
+# load needs.
 
 terraform {
   required_version = ">= 1.11" # for write-only arguments
   required_providers {
-    aws = { source = "hashicorp/aws", version = ">= 6.0" }
+    aws = { source = "hashicorp/aws", version = ">= 6.46" } # early versions of 6 do not wait for the health check
   }
 }
 
@@ -14,11 +15,14 @@ locals {
   state    = "s3://${join("/", compact([var.bucket, trim(var.prefix, "/")]))}"
   kms_keys = compact(concat([var.kms_key], var.extra_kms_keys))
 
-  # Workers find the coordinators by this name.
-  domain      = "${local.name}.internal"
-  coordinator = "${aws_service_discovery_service.coordinator.name}.${aws_service_discovery_private_dns_namespace.job.name}"
+  # The service leader holds the job's lease. Workers and clients find it at host.
+  is_cluster = var.container == null
+  leader     = local.is_cluster ? "coordinator" : "job"
+  domain     = "${local.name}.internal"
+  host       = "${aws_service_discovery_service.leader.name}.${aws_service_discovery_private_dns_namespace.job.name}"
 
-  roles = {
+  roles = local.is_cluster ? tomap(local.cluster_roles) : tomap({ job = local.container_role })
+  cluster_roles = {
     coordinator = {
       cpu    = 256
       memory = 512
@@ -32,7 +36,7 @@ locals {
       memory = var.workers.memory
       # A new worker waits, not yet healthy, until a coordinator has accepted its version of the job. Both services
       # therefore roll forward or back together.
-      command = ["worker", "--coordinator=${local.coordinator}:7070", "--upgrade-timeout=5m"]
+      command = ["worker", "--coordinator=${local.host}:7070", "--upgrade-timeout=5m"]
     }
   }
 }
@@ -47,6 +51,7 @@ module "role" {
   read                 = var.read
   follows              = var.follows
   write                = var.write
+  served_jobs          = local.is_cluster ? [] : [var.job]
   kms_keys             = local.kms_keys
   permissions_boundary = var.permissions_boundary
 }
@@ -58,6 +63,24 @@ module "files" {
   role         = module.role.name
   files        = var.files
   secret_files = var.secret_files
+}
+
+module "removal" {
+  source = "../removal"
+  bucket = var.bucket
+  prefix = var.prefix
+  job    = var.job
+  protects = [
+    aws_ecs_service.leader.id,
+    aws_appautoscaling_policy.worker[*].id,
+    aws_vpc_security_group_ingress_rule.job.id,
+    aws_vpc_security_group_ingress_rule.sql_cidrs[*].id,
+    aws_vpc_security_group_ingress_rule.sql_security_groups[*].id,
+    aws_vpc_security_group_ingress_rule.page_cidrs[*].id,
+    aws_vpc_security_group_ingress_rule.page_security_groups[*].id,
+    values(aws_vpc_security_group_ingress_rule.source)[*].id,
+    module.alarms,
+  ]
 }
 
 resource "aws_cloudwatch_log_group" "job" {
@@ -94,6 +117,7 @@ resource "aws_ecs_task_definition" "role" {
     image     = var.image
     essential = true
     command   = each.value.command
+    memory    = each.value.memory # the process reads its own cgroup, where the task's limit may not show
     environment = [
       for name, value in merge(
         {
@@ -108,10 +132,11 @@ resource "aws_ecs_task_definition" "role" {
         # The text is part of the task definition, so that a rollback also restores the job file.
         var.job_file == null ? {} : { SABOT_JOB_FILE = "env:JOB_SQL", JOB_SQL = var.job_file },
         module.files.environment,
+        local.container_environment,
         var.environment,
         { for flag, value in var.parameters : "SABOT_${upper(replace(flag, "-", "_"))}" => value },
         {
-          SABOT_AS                = var.job # the alarms and the scaling policy look for metrics of this name
+          SABOT_AS                = module.removal.job # the alarms and the scaling policy look for metrics of this name
           SABOT_CLOUDWATCH        = "true"
           SABOT_BUCKET            = local.state
           SABOT_HTTP              = "0.0.0.0:8080"
@@ -120,7 +145,7 @@ resource "aws_ecs_task_definition" "role" {
       ) : { name = name, value = value }
     ]
     secrets      = [for name, arn in local.secrets : { name = name, valueFrom = arn }]
-    portMappings = [for port in concat([7070, 8080], values(var.http_sources)[*].port) : { containerPort = port, protocol = "tcp" }]
+    portMappings = [for port in concat([local.is_cluster ? 7070 : 5432, 8080], values(var.http_sources)[*].port) : { containerPort = port, protocol = "tcp" }]
     stopTimeout  = 120 # the longest that Fargate allows; the last checkpoint may need it
     healthCheck = {
       command     = ["CMD", var.program, "healthcheck"] # the image has no shell
@@ -129,8 +154,12 @@ resource "aws_ecs_task_definition" "role" {
       retries     = 4
       startPeriod = 300
     }
-    # Tasks read secrets only at startup, so new tokens must cause a deployment.
-    dockerLabels = { for name, token in aws_secretsmanager_secret_version.tokens : "sabot.${name}" => token.version_id }
+    dockerLabels = merge(
+      # Tasks read secrets only at startup, so new tokens must cause a deployment.
+      { for name, token in aws_secretsmanager_secret_version.tokens : "sabot.${name}" => token.version_id },
+      # explain-rollout recognizes the tasks of a deployment by their revision.
+      { "sabot.network" = sha1(jsonencode([sort(var.subnets), var.security_groups, var.public_ip])) },
+    )
     logConfiguration = {
       logDriver = "awslogs"
       options = {
@@ -142,42 +171,69 @@ resource "aws_ecs_task_definition" "role" {
   }])
 }
 
-resource "aws_ecs_service" "coordinator" {
-  name            = "coordinator"
+resource "aws_ecs_service" "leader" {
+  name            = local.leader
   cluster         = aws_ecs_cluster.job.arn
-  task_definition = aws_ecs_task_definition.role["coordinator"].arn
-  desired_count   = var.coordinators
+  task_definition = aws_ecs_task_definition.role[local.leader].arn
+  desired_count   = local.is_cluster ? var.coordinators : 1
   launch_type     = "FARGATE"
 
-  # Stop the old coordinators first. Beside them, the new ones would be healthy standbys, and the deployment would
+  # Stop the old tasks first. Beside them, the new ones would be healthy standbys, and the deployment would
   # succeed before any had tried to resume the job.
   deployment_minimum_healthy_percent = 0
   deployment_maximum_percent         = 100
   availability_zone_rebalancing      = "DISABLED" # it needs room for additional tasks
+  wait_for_steady_state              = true
   deployment_circuit_breaker {
     enable   = true
     rollback = true
   }
   network_configuration {
     subnets          = var.subnets
-    security_groups  = [aws_security_group.job.id]
+    security_groups  = local.security_groups
     assign_public_ip = var.public_ip
   }
   service_registries {
-    registry_arn = aws_service_discovery_service.coordinator.arn
+    registry_arn = aws_service_discovery_service.leader.arn
   }
   dynamic "load_balancer" {
-    for_each = local.source_targets
+    for_each = local.leader_targets
     content {
       target_group_arn = load_balancer.value.arn
-      container_name   = "coordinator"
+      container_name   = local.leader
       container_port   = load_balancer.value.port
     }
   }
-  health_check_grace_period_seconds = length(local.source_targets) == 0 ? null : 300
+  health_check_grace_period_seconds = length(local.leader_targets) == 0 ? null : 300
+  lifecycle {
+    postcondition {
+      condition     = self.task_definition == aws_ecs_task_definition.role[local.leader].arn
+      error_message = "The job could not start, so ECS has rolled it back. For the cause, run: aws logs tail ${aws_cloudwatch_log_group.job.name}"
+    }
+  }
+  depends_on = [aws_vpc_security_group_egress_rule.job]
+}
+
+# ECS tells Terraform that a deployment has failed, but not why. This step runs while the service waits. It must not
+# depend on the service, because Terraform would then skip it after a failure.
+resource "terraform_data" "explain_rollout" {
+  triggers_replace = aws_ecs_task_definition.role[local.leader].arn
+  provisioner "local-exec" {
+    interpreter = ["sh"]
+    command     = "${path.module}/explain-rollout"
+    environment = {
+      AWS_REGION = data.aws_region.current.region
+      CLUSTER    = aws_ecs_cluster.job.arn
+      REVISION   = self.triggers_replace
+      LOG_GROUP  = aws_cloudwatch_log_group.job.name
+      LOG_PREFIX = "sabot/${local.leader}"
+    }
+  }
+  depends_on = [aws_service_discovery_service.leader] # slow to create, and no task starts without it
 }
 
 resource "aws_ecs_service" "worker" {
+  count           = local.is_cluster ? 1 : 0
   name            = "worker"
   cluster         = aws_ecs_cluster.job.arn
   task_definition = aws_ecs_task_definition.role["worker"].arn
@@ -190,7 +246,7 @@ resource "aws_ecs_service" "worker" {
   }
   network_configuration {
     subnets          = var.subnets
-    security_groups  = [aws_security_group.job.id]
+    security_groups  = local.security_groups
     assign_public_ip = var.public_ip
   }
   deployment_circuit_breaker {
@@ -198,7 +254,7 @@ resource "aws_ecs_service" "worker" {
     rollback = true
   }
   service_registries {
-    registry_arn = aws_service_discovery_service.page.arn
+    registry_arn = aws_service_discovery_service.page[0].arn
   }
   dynamic "load_balancer" {
     for_each = var.page.target_groups

@@ -1,10 +1,14 @@
+locals {
+  security_groups = concat([aws_security_group.job.id], var.security_groups)
+}
+
 resource "aws_service_discovery_private_dns_namespace" "job" {
   name = local.domain
   vpc  = var.vpc
 }
 
-resource "aws_service_discovery_service" "coordinator" {
-  name = "coordinator"
+resource "aws_service_discovery_service" "leader" {
+  name = local.leader
   dns_config {
     namespace_id   = aws_service_discovery_private_dns_namespace.job.id
     routing_policy = "MULTIVALUE"
@@ -15,9 +19,10 @@ resource "aws_service_discovery_service" "coordinator" {
   }
 }
 
-# Workers serve the page. Each is connected to the leader, whereas a coordinator may be a standby.
+# In a cluster, workers serve the page. Each is connected to the leader, whereas a coordinator may be a standby.
 resource "aws_service_discovery_service" "page" {
-  name = "page"
+  count = local.is_cluster ? 1 : 0
+  name  = "page"
   dns_config {
     namespace_id   = aws_service_discovery_private_dns_namespace.job.id
     routing_policy = "MULTIVALUE"

@@ -1,5 +1,5 @@
 # Routes to HTTP sources. Only one worker listens, and ECS would replace the others for failing a load balancer's check.
-# So senders connect to any coordinator, which relays the connection to that worker.
+# So senders connect to any coordinator, which relays the connection to that worker. One container listens itself.
 
 locals {
   source_targets = flatten([for source in var.http_sources : [for arn in source.target_groups : { arn = arn, port = source.port }]])

@@ -2,6 +2,7 @@ locals {
   secrets = merge(
     var.secrets,
     module.files.secrets,
+    local.container_secrets,
     { for name, variable in local.tokens : variable => aws_secretsmanager_secret.tokens[name].arn },
   )
 }

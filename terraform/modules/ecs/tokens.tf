@@ -1,8 +1,11 @@
-# One token controls the job, and the other only reads its page. Both are ephemeral values that go to a write-only
-# argument, so they appear in neither the plan nor the state.
+# One token controls the job, and the other only reads its page. A container without users also gets a password. All are
+# ephemeral values that go to a write-only argument, so they appear in neither the plan nor the state.
 
 locals {
-  tokens = { token = "SABOT_TOKEN", page-token = "SABOT_HTTP_TOKEN" }
+  tokens = merge(
+    { token = "SABOT_TOKEN", page-token = "SABOT_HTTP_TOKEN" },
+    local.generates_password ? { password = "SQL_PASSWORDS" } : {},
+  )
 }
 
 resource "aws_secretsmanager_secret" "tokens" {

@@ -81,7 +81,7 @@ variable "vpc" {
 }
 
 variable "subnets" {
-  description = "IDs of the subnets for coordinators and workers. They must reach S3 and the image's registry."
+  description = "IDs of the subnets for the tasks. They must reach S3, the secrets and the image's registry."
   type        = list(string)
 }
 
@@ -89,6 +89,45 @@ variable "public_ip" {
   description = "Whether tasks get public addresses. They need them in subnets without a NAT gateway."
   type        = bool
   default     = false
+}
+
+variable "security_groups" {
+  description = "IDs of additional security groups for the tasks, such as one that the database admits."
+  type        = list(string)
+  default     = []
+}
+
+variable "container" {
+  description = <<-EOT
+    If set, even to {}, one container runs the job, the SQL server and the page. coordinators, workers and spot then have
+    no effect.
+      cpu, memory  its size in CPU units (1024 per vCPU) and MB
+      clients      IPv4 ranges and security groups that may connect to port 5432, and ARNs of TCP target groups
+      users        ARN of the secret with a password file. By default, one generated password gives full access
+      tls          ARNs of the secrets with a certificate chain and its key. By default, the certificate is self-signed
+  EOT
+  type = object({
+    cpu    = optional(number, 256)
+    memory = optional(number, 1024)
+    clients = optional(object({
+      cidrs           = optional(list(string), [])
+      security_groups = optional(list(string), [])
+      target_groups   = optional(list(string), [])
+    }), {})
+    users = optional(object({ password_file = string })) # an object, so that plan knows it is set before the ARN exists
+    tls   = optional(object({ cert = string, key = string }))
+  })
+  default = null
+  validation {
+    condition     = var.container == null || var.job_file != null
+    error_message = "One container needs job_file, because only the sabot program has the SQL server."
+  }
+  validation {
+    condition = alltrue([for arn in try(merge(var.container.users, var.container.tls, {}), {}) :
+      can(regex("^arn:[a-z-]+:(secretsmanager:.+:secret:|ssm:.+:parameter/)", arn))
+    ])
+    error_message = "Pass the full ARN of a Secrets Manager secret or an SSM parameter, not its content."
+  }
 }
 
 variable "coordinators" {
@@ -202,7 +241,7 @@ variable "page" {
 }
 
 variable "token_version" {
-  description = "Increase this number to replace the tokens and restart the tasks."
+  description = "Increase this number to replace the tokens and any generated password, and to restart the tasks."
   type        = number
   default     = 1
 }
@@ -227,7 +266,7 @@ variable "http_sources" {
   }))
   default = {}
   validation {
-    condition     = length(setsubtract(values(var.http_sources)[*].port, [7070, 8080])) == length(var.http_sources)
-    error_message = "Each source needs a port of its own, such as 8081. Ports 7070 and 8080 serve the coordinators and the page."
+    condition     = length(setsubtract(values(var.http_sources)[*].port, [5432, 7070, 8080])) == length(var.http_sources)
+    error_message = "Each source needs a port of its own, such as 8081. Ports 5432, 7070 and 8080 serve SQL, the coordinators and the page."
   }
 }

@@ -20,6 +20,7 @@ module "role" {
   read                 = var.read
   follows              = var.follows
   write                = var.write
+  served_jobs          = try(var.values.container.enabled, false) ? [var.job] : []
   kms_keys             = compact(concat([var.kms_key], var.extra_kms_keys))
   permissions_boundary = var.permissions_boundary
 }
@@ -33,7 +34,7 @@ resource "aws_eks_pod_identity_association" "job" {
 
 module "release" {
   source              = "../kubernetes"
-  job                 = var.job
+  job                 = module.removal.job
   namespace           = var.namespace
   image               = var.image
   bucket              = "s3://${join("/", compact([var.bucket, trim(var.prefix, "/")]))}?region=${data.aws_region.current.region}"
@@ -45,4 +46,12 @@ module "release" {
 
   # EKS injects credentials only into pods that are created after the association.
   depends_on = [aws_eks_pod_identity_association.job, aws_eks_pod_identity_association.sql]
+}
+
+module "removal" {
+  source   = "../removal"
+  bucket   = var.bucket
+  prefix   = var.prefix
+  job      = var.job
+  protects = [module.release.namespace]
 }

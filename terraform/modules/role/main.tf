@@ -52,7 +52,7 @@ locals {
     {
       # The server can already read these objects, as it can all others below the prefix.
       Sid      = "Requests"
-      Action   = var.job == null ? ["s3:PutObject"] : ["s3:GetObject"]
+      Action   = var.job == null ? ["s3:PutObject"] : concat(["s3:GetObject"], contains(var.served_jobs, var.job) ? ["s3:PutObject"] : [])
       Resource = local.requests
     },
     {

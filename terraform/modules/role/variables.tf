@@ -53,7 +53,7 @@ variable "follows" {
 }
 
 variable "served_jobs" {
-  description = "For the role of the SQL server: the jobs in which its clients may create views."
+  description = "For the role of the SQL server: the jobs in which its clients may create views. A job that serves SQL lists itself."
   type        = list(string)
   default     = []
   validation {

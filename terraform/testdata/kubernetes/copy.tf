@@ -29,3 +29,18 @@ module "copy" {
     INSERT INTO copies SELECT *, '$${note}' AS label FROM events;
   EOT
 }
+
+# A job in one container, which reads the same input.
+module "single" {
+  source   = "../../modules/eks"
+  job      = "single"
+  cluster  = var.cluster
+  bucket   = module.bucket.name
+  read     = ["s3://${module.bucket.name}/events/"]
+  values   = { container = { enabled = true }, sql = { passwordSecret = "sql", tlsSecret = "sql" } }
+  job_file = <<-EOT
+    SET client_views = true;
+    CREATE TABLE events WITH (connector = 'file', url = 's3://${module.bucket.name}/events/', watch = '1s');
+    CREATE MATERIALIZED VIEW total AS SELECT sum(n) FROM events;
+  EOT
+}
