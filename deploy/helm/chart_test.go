@@ -18,7 +18,7 @@ func TestRenderedChart(t *testing.T) {
 	if err != nil {
 		t.Fatal("rendering the chart needs helm: run make helm")
 	}
-	for _, name := range []string{"program", "jobfile", "sql"} {
+	for _, name := range []string{"program", "jobfile", "sql", "container"} {
 		cmd := exec.CommandContext(t.Context(), helm, "template", "flights", "sabot", "--namespace", "jobs",
 			"--values", "testdata/"+name+".values.yaml")
 		var errs bytes.Buffer
@@ -54,6 +54,14 @@ func TestRenderedChart(t *testing.T) {
 		"bucket=s3://jobs,sql.enabled=true,sql.tlsSecret=a", "bucket=s3://jobs,sql.enabled=true,sql.passwordSecret=a"} {
 		if out, err := exec.CommandContext(t.Context(), helm, "template", "sabot", "--set", wrong).CombinedOutput(); err == nil {
 			t.Errorf("the chart accepts the values %s:\n%s", wrong, out)
+		}
+	}
+	for _, wrong := range []string{"sql.passwordSecret=", "jobFile=,image=flights", "sql.enabled=true,sql.tlsSecret=a",
+		"autoscaling.enabled=true", "serviceMonitor.tokenSecret="} {
+		cmd := exec.CommandContext(t.Context(), helm, "template", "sabot", "--values", "testdata/container.values.yaml",
+			"--set", wrong)
+		if cmd.Run() == nil {
+			t.Errorf("the chart accepts one container with %s", wrong)
 		}
 	}
 }

@@ -27,6 +27,14 @@ serviceAccount:
   # How a cloud grants access to the bucket: {eks.amazonaws.com/role-arn: "arn:aws:iam::..."}
   annotations: {}
 
+# Runs jobFile, the SQL server and the page in one pod, instead of coordinators and workers. Of the values below sql, it
+# uses passwordSecret, tlsSecret and service.
+container:
+  enabled: false
+  resources:
+    requests: {cpu: 250m, memory: 1Gi}
+    limits: {memory: 1Gi}
+
 coordinators:
   # One leads, the others stand by.
   replicas: 2
@@ -64,7 +72,8 @@ sql:
   enabled: false
   # Name of a secret with the password file (docs/reference/sql.md#the-sql-server), under the key "passwords". Required.
   passwordSecret: ""
-  # Name of a secret with the keys tls.crt and tls.key, as from cert-manager. Required.
+  # Name of a secret with the keys tls.crt and tls.key, as from cert-manager. Required, except that one container
+  # falls back to a self-signed certificate.
   tlsSecret: ""
   # Image of Sabot. By default, the one that runs jobFile, or else that of the chart's version.
   image: ""
@@ -106,7 +115,8 @@ serviceMonitor:
   interval: 30s
   # Labels that your Prometheus selects monitors by: {release: kube-prometheus-stack}
   labels: {}
-  # If env sets SABOT_HTTP_TOKEN: the name of a secret with that token, under the key "token".
+  # If env sets SABOT_HTTP_TOKEN: the name of a secret with that token, under the key "token". One container takes its
+  # read-only token from this secret. Without it, the page accepts only the control token.
   tokenSecret: ""
 
 # Additional volumes of coordinators and workers, for files such as certificates and tokens, in Kubernetes' format:

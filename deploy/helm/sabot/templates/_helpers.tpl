@@ -34,6 +34,11 @@ helm.sh/chart: {{ .Chart.Name }}-{{ .Chart.Version }}
 {{ if or .Values.image .Values.jobFile }}true{{ end }}
 {{- end }}
 
+{{/* Empty unless coordinators and workers run the job. */}}
+{{- define "sabot.hasCluster" -}}
+{{ if not .Values.container.enabled }}{{ include "sabot.hasJob" . }}{{ end }}
+{{- end }}
+
 {{- define "sabot.defaultImage" -}}
 ghcr.io/sabot-stream/sabot:{{ .Chart.AppVersion }}
 {{- end }}
@@ -47,7 +52,7 @@ ghcr.io/sabot-stream/sabot:{{ .Chart.AppVersion }}
 {{- end }}
 
 {{/*
-Environment of coordinators and workers, which need the same parameters. Each name may be there only once, so values
+Environment of the job's processes, which need the same parameters. Each name may be there only once, so values
 for the engine are defaults of the parameters. The token may cross the network without TLS, because the NetworkPolicy
 keeps other pods out.
 */}}
@@ -91,7 +96,7 @@ imagePullSecrets: {{- toYaml . | nindent 2 }}
 {{- end }}
 {{- end }}
 
-{{/* Fields that the containers of coordinators and workers share. */}}
+{{/* Fields that the job's containers share. */}}
 {{- define "sabot.container" -}}
 image: {{ include "sabot.image" . }}
 {{- with .Values.envFrom }}

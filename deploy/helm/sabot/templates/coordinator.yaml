@@ -1,4 +1,4 @@
-{{- if include "sabot.hasJob" . }}
+{{- if include "sabot.hasCluster" . }}
 apiVersion: apps/v1
 kind: Deployment
 metadata:

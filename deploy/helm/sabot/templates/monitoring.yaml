@@ -29,6 +29,10 @@ spec:
     - port: http
       path: /metrics
       interval: {{ .Values.serviceMonitor.interval }}
+      {{- if .Values.container.enabled }}
+      scheme: https
+      tlsConfig: {insecureSkipVerify: true} # no certificate names the pod's address
+      {{- end }}
       {{- with .Values.serviceMonitor.tokenSecret }}
       authorization: {credentials: {name: {{ . }}, key: token}}
       {{- end }}

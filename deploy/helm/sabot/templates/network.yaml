@@ -16,7 +16,7 @@ spec:
             matchExpressions: [{key: app.kubernetes.io/component, operator: NotIn, values: [sql]}]
             {{- end }}
       ports: [{port: control}]
-    {{- if .Values.sql.enabled }}
+    {{- if or .Values.sql.enabled .Values.container.enabled }}
     - ports: [{port: postgres}]
       {{- with .Values.networkPolicy.sqlFrom }}
       from: {{- toYaml . | nindent 8 }}

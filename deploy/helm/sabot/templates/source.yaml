@@ -1,5 +1,7 @@
 {{- if and (include "sabot.hasJob" .) .Values.httpSources.ports }}
+{{- if not .Values.container.enabled }}
 # Routes to the leading coordinator, which relays each connection to the worker that reads the source.
+{{- end }}
 apiVersion: v1
 kind: Service
 metadata:
@@ -11,7 +13,7 @@ metadata:
 spec:
   type: {{ .Values.httpSources.service.type }}
   selector: {{- include "sabot.selector" . | nindent 4 }}
-    app.kubernetes.io/component: coordinator
+    app.kubernetes.io/component: {{ ternary "job" "coordinator" .Values.container.enabled }}
   ports:
     {{- range .Values.httpSources.ports }}
     - {name: source-{{ . }}, port: {{ . }}, targetPort: source-{{ . }}}

@@ -1,6 +1,6 @@
-{{- if .Values.sql.enabled }}
 {{- $sql := .Values.sql }}
 {{- $name := printf "%s-sql" (include "sabot.name" .) }}
+{{- if $sql.enabled }}
 {{- /* Without a job file, the job's image holds a Go program, which has no command sql. */}}
 {{- $image := include (ternary "sabot.defaultImage" "sabot.image" (empty .Values.jobFile)) . }}
 # The server only reads, so it gets none of the job's credentials.
@@ -93,6 +93,8 @@ metadata:
   labels: {{- include "sabot.labels" . | nindent 4 }}
 data:
   server.sql: {{ $sql.script | quote }}
+{{- end }}
+{{- if or $sql.enabled .Values.container.enabled }}
 ---
 apiVersion: v1
 kind: Service
@@ -108,6 +110,6 @@ spec:
   sessionAffinity: ClientIP # a cancel request is a new connection, which must reach the same pod
   {{- end }}
   selector: {{- include "sabot.selector" . | nindent 4 }}
-    app.kubernetes.io/component: sql
+    app.kubernetes.io/component: {{ ternary "sql" "job" $sql.enabled }}
   ports: [{name: postgres, port: 5432, targetPort: postgres}]
 {{- end }}
