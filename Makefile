@@ -165,7 +165,7 @@ release: ## build the files of a release in bin/release; with PUSH=ghcr.io/sabot
 	@cd deploy && GOTOOLCHAIN=go$(RELEASE_GO) $(GO) run ./cmd/release -output $(CURDIR)/bin/release \
 		$(if $(PUSH),-push $(PUSH))
 
-lambda: ## package a job for AWS Lambda: make lambda JOB=./examples/flights ARCH=arm64; without JOB: for job files, as in FILES=orders.sql
+lambda: ## package a job for AWS Lambda on arm64, or ARCH=amd64: make lambda JOB=./examples/flights; without JOB: for job files, as in FILES=orders.sql
 	@$(GO) run ./lambda/package $(if $(ARCH),-arch $(ARCH)) -files "$(FILES)" $(JOB)
 
 FUNCTION = http://127.0.0.1:9001/2015-03-31/functions/function/invocations

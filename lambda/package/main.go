@@ -1,6 +1,6 @@
 // Command package builds a deployment zip for Lambda's provided.al2023 runtime, in any module:
 //
-//	go run github.com/sabot-stream/sabot/lambda/package -arch arm64 .
+//	go run github.com/sabot-stream/sabot/lambda/package .
 //
 // The default package is lambda/bootstrap, which runs job files.
 package main
@@ -15,7 +15,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"runtime"
 	"strings"
 )
 
@@ -26,7 +25,7 @@ const maxZipBytes = 50 << 20
 
 func main() {
 	var p archive
-	flag.StringVar(&p.arch, "arch", runtime.GOARCH, "CPU architecture: arm64 or amd64")
+	flag.StringVar(&p.arch, "arch", "arm64", "CPU architecture: arm64, which the Terraform module expects, or amd64")
 	flag.StringVar(&p.to, "o", "", "zip `file` to write (default bin/lambda/NAME.zip)")
 	files := flag.String("files", "", "additional `files` to include, such as a job file, separated by spaces")
 	flag.Parse()
@@ -71,7 +70,7 @@ func (p *archive) write() (size int64, err error) {
 	if err := os.MkdirAll(filepath.Dir(p.to), 0o755); err != nil {
 		return 0, err
 	}
-	if size, err = pack(p.to, append([]string{bootstrap}, p.files...)); err != nil {
+	if size, err = pack(p.to, p.arch, append([]string{bootstrap}, p.files...)); err != nil {
 		return 0, fmt.Errorf("write %s: %w", p.to, err)
 	}
 	if size > maxZipBytes {
@@ -104,13 +103,17 @@ func (p *archive) build(to string) error {
 }
 
 // pack writes a flat, reproducible zip file, so that Terraform redeploys only changed functions.
-func pack(to string, files []string) (size int64, err error) {
+func pack(to, arch string, files []string) (size int64, err error) {
 	out, err := os.Create(to)
 	if err != nil {
 		return 0, err
 	}
 	defer func() { err = errors.Join(err, out.Close()) }()
 	z := zip.NewWriter(out)
+	// Terraform cannot unpack the program, but it can read the name of the first entry.
+	if _, err := z.Create("cpu-" + arch); err != nil {
+		return 0, err
+	}
 	for _, name := range files {
 		if err := add(z, name); err != nil {
 			return 0, err

@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"testing"
 	"time"
 
@@ -23,7 +24,7 @@ func TestPackageForJobFiles(t *testing.T) {
 	if err := os.WriteFile(script, []byte(text), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	pack := exec.Command("make", "lambda", "FILES=examples/flights/flights.sql "+script)
+	pack := exec.Command("make", "lambda", "ARCH="+runtime.GOARCH, "FILES=examples/flights/flights.sql "+script)
 	pack.Dir = "../.."
 	if out, err := pack.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
@@ -54,7 +55,7 @@ func TestPackageForJobFiles(t *testing.T) {
 	mustContain(t, string(out), "150000")
 }
 
-// unzip extracts a zip file with the permissions that it sets.
+// unzip extracts a package with the permissions that it sets.
 func unzip(t *testing.T, name, to string) {
 	t.Helper()
 	z, err := zip.OpenReader(name)
@@ -62,6 +63,9 @@ func unzip(t *testing.T, name, to string) {
 		t.Fatal(err)
 	}
 	defer z.Close()
+	if first := z.File[0].Name; first != "cpu-"+runtime.GOARCH {
+		t.Errorf("the first entry is %s, so Terraform cannot tell the package's CPU", first)
+	}
 	for _, f := range z.File {
 		in, err := f.Open()
 		if err != nil {

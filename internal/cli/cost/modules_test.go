@@ -69,6 +69,7 @@ func TestModulesMatch(t *testing.T) {
 		{"objstore/internal/httpstore/write.go", `minPartedBytes = (\d+) << 20`, partedBytes >> 20},
 		{"objstore/internal/httpstore/write.go", ` partBytes = (\d+) << 20`, partBytes >> 20},
 		{lambdaModule, variable("architecture"), "arm64"},
+		{"lambda/package/main.go", `"arch", "(\w+)"`, "arm64"},
 		{lambdaModule, variable("every"), d.Interval},
 		{lambdaModule, variable("notifications"), d.Notifications},
 		{lambdaModule, variable("max_workers"), d.MaxWorkers},

@@ -174,3 +174,28 @@ run "disk_must_exist" {
   }
   expect_failures = [var.disk]
 }
+
+run "zip_for_another_cpu" {
+  command = plan
+  variables {
+    package = { zip = "testdata/amd64.zip" }
+  }
+  expect_failures = [aws_lambda_function.job]
+}
+
+run "zip_for_the_chosen_cpu" {
+  command = plan
+  variables {
+    package      = { zip = "testdata/amd64.zip" }
+    architecture = "x86_64"
+  }
+}
+
+run "image_for_another_cpu" {
+  command = plan
+  variables {
+    package      = { image = "123456789012.dkr.ecr.us-east-1.amazonaws.com/flights:1-arm64" }
+    architecture = "x86_64"
+  }
+  expect_failures = [aws_lambda_function.job]
+}

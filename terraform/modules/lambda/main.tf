@@ -123,6 +123,16 @@ resource "aws_lambda_function" "job" {
     })
   }
 
+  lifecycle {
+    precondition {
+      condition     = local.package_architecture == var.architecture
+      error_message = <<-EOT
+        The package is for ${local.package_architecture}, but the function runs on ${var.architecture}. Use a package for
+        ${local.go_architectures[var.architecture]}, or set architecture = "${local.package_architecture}".
+      EOT
+    }
+  }
+
   depends_on = [aws_iam_role_policy.function, aws_iam_role_policy.tasks]
 }
 
