@@ -199,3 +199,14 @@ run "image_for_another_cpu" {
   }
   expect_failures = [aws_lambda_function.job]
 }
+
+run "ipv6" {
+  command = plan
+  variables {
+    vpc = { subnets = ["subnet-1"], security_groups = ["sg-1"], ipv6 = true }
+  }
+  assert {
+    condition     = alltrue([for f in [aws_lambda_function.job, aws_lambda_function.task[0]] : f.vpc_config[0].ipv6_allowed_for_dual_stack])
+    error_message = "a function cannot connect over IPv6"
+  }
+}

@@ -111,8 +111,9 @@ resource "aws_lambda_function" "job" {
   dynamic "vpc_config" {
     for_each = var.vpc[*]
     content {
-      subnet_ids         = vpc_config.value.subnets
-      security_group_ids = vpc_config.value.security_groups
+      subnet_ids                  = vpc_config.value.subnets
+      security_group_ids          = vpc_config.value.security_groups
+      ipv6_allowed_for_dual_stack = vpc_config.value.ipv6
     }
   }
 

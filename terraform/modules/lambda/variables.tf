@@ -179,11 +179,13 @@ variable "batch_window" {
 variable "vpc" {
   description = <<-EOT
     IDs of subnets and security groups, to reach private brokers and databases. The subnets need a NAT gateway, or VPC
-    endpoints for S3, Lambda and the other AWS services that the job uses.
+    endpoints for S3, Lambda and the other AWS services that the job uses. With ipv6, the function can also connect to
+    IPv6 addresses. All subnets must then be dual-stack.
   EOT
   type = object({
     subnets         = list(string)
     security_groups = list(string)
+    ipv6            = optional(bool, false)
   })
   default = null
 }
