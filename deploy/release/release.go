@@ -1,5 +1,5 @@
-// Package release builds reproducible release artifacts: archives, checksums, SBOMs, deb and rpm
-// packages, Python wheels, a Homebrew formula, the Helm chart and release notes.
+// Package release builds reproducible release artifacts: archives, checksums, SBOMs, deb, rpm and
+// Lambda packages, Python wheels, a Homebrew formula, the Helm chart and release notes.
 package release
 
 import (
@@ -112,6 +112,10 @@ func (r *Release) add(p program.Program) (string, error) {
 	r.files[wheelName] = packed
 	if p.OS != "linux" {
 		return base + ".tar.gz", nil
+	}
+	function := fmt.Sprintf("%s-%s-lambda-%s.zip", name, r.version, p.Arch)
+	if r.files[function], err = lambdaPackage(p.Arch, executable, legal); err != nil {
+		return "", err
 	}
 	installed, err := r.installed(executable, legal)
 	if err != nil {

@@ -1,6 +1,7 @@
 package release
 
 import (
+	"archive/zip"
 	"bytes"
 	"crypto/sha256"
 	"fmt"
@@ -58,7 +59,7 @@ func TestReleasesAreReproducible(t *testing.T) {
 		t.Fatal(err)
 	}
 	written, err := os.ReadDir(dir)
-	if err != nil || len(written) != 4*3+2*2+4 {
+	if err != nil || len(written) != 4*3+2*3+4 {
 		t.Errorf("the release has the files %v, %v", written, err)
 	}
 	if err := first.Write(dir, io.Discard); err == nil {
@@ -69,6 +70,22 @@ func TestReleasesAreReproducible(t *testing.T) {
 		if want := fmt.Sprintf("%s\"\n      sha256 \"%x\"", archive, sha256.Sum256(first.files[archive])); !strings.Contains(string(first.files["sabot.rb"]), want) {
 			t.Errorf("the formula does not contain %s:\n%s", want, first.files["sabot.rb"])
 		}
+	}
+	for _, arch := range []string{"amd64", "arm64"} {
+		checkLambdaPackage(t, first.files["sabot-"+version[1:]+"-lambda-"+arch+".zip"], arch)
+	}
+}
+
+func checkLambdaPackage(t *testing.T, archive []byte, arch string) {
+	z, err := zip.NewReader(bytes.NewReader(archive), int64(len(archive)))
+	if err != nil {
+		t.Fatalf("the package for %s: %v", arch, err)
+	}
+	if got := string(archive[30:39]); got != "cpu-"+arch {
+		t.Errorf("Terraform would read %q in the package for %s", got, arch)
+	}
+	if f := z.File[1]; f.Name != "bootstrap" || f.Mode() != 0o755 || f.UncompressedSize64 == 0 {
+		t.Errorf("Lambda could not start %+v", f.FileHeader)
 	}
 }
 
