@@ -4,6 +4,8 @@ import (
 	"errors"
 	"io"
 	"slices"
+	"strconv"
+	"strings"
 	"time"
 
 	"github.com/sabot-stream/sabot/internal/base/secret"
@@ -163,7 +165,7 @@ func (r Reply) record(to io.Writer, job string, wanted []string, slowSinks map[s
 		fields[m.Name] = m.Value
 		// A metric is billed for each hour in which it has data.
 		findsOutage := m.Name == "Failed" || (m.Name == "StalledSeconds" && m.Value > 0)
-		if findsOutage || slices.Contains(wanted, m.Name) {
+		if findsOutage || isWanted(m, wanted) {
 			billed = append(billed, m)
 		}
 	}
@@ -174,4 +176,17 @@ func (r Reply) record(to io.Writer, job string, wanted []string, slowSinks map[s
 	return errors.Join(
 		cloudwatch.Write(to, job, now, fields, billed...),
 		cloudwatch.WriteSlowSinks(to, job, now, slowSinks))
+}
+
+// isWanted reports whether any entry of SABOT_METRICS selects a value. An entry is NAME or
+// NAME>=MINIMUM.
+func isWanted(m cloudwatch.Metric, wanted []string) bool {
+	for _, entry := range wanted {
+		name, text, _ := strings.Cut(entry, ">=")
+		minimum, _ := strconv.ParseFloat(text, 64) // Without a number, all values are reported.
+		if name == m.Name && m.Value >= minimum {
+			return true
+		}
+	}
+	return false
 }

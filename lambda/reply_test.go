@@ -81,6 +81,8 @@ func TestOnlyWantedMetricsAreBilled(t *testing.T) {
 		billed string
 	}{
 		{run.Result{NewDead: 1, RetainedLogBytes: 1}, nil, "Failed"},
+		{run.Result{RetainedLogBytes: 99}, []string{"RetainedLogBytes>=100"}, "Failed"},
+		{run.Result{RetainedLogBytes: 100}, []string{"RetainedLogBytes>=100"}, "Failed RetainedLogBytes"},
 		{run.Result{Stalled: time.Minute}, nil, "StalledSeconds Failed"},
 		{run.Result{}, []string{"LagSeconds", "LateRows"}, "LateRows Failed LagSeconds"},
 	} {

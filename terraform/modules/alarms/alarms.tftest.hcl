@@ -33,13 +33,13 @@ run "an_alarm_names_its_sink" {
   }
 }
 
-run "a_retained_log_has_two_alarms" {
+run "a_retained_log_has_alarms" {
   command = plan
   variables {
     job            = "flights"
     period         = 300
     always_running = true
-    alarms         = { lag = 0, stalled = 0, slow_sink = 0, failed = 0, dead_letters = 0, failing_rows = 0, late_rows = 0, files_set_aside = 0, retained_log_bytes = 1000, retained_log_percent = 50, actions = [] }
+    alarms         = { lag = 0, stalled = 0, slow_sink = 0, failed = 0, dead_letters = 0, failing_rows = 0, late_rows = 0, files_set_aside = 0, retained_log_bytes = 1000, retained_log_percent = 50, rds_instances = ["shop"], actions = [] }
   }
   assert {
     condition = { for a in aws_cloudwatch_metric_alarm.job : a.metric_name => a.threshold if endswith(a.alarm_description, "#retained-log") } == {
@@ -47,5 +47,9 @@ run "a_retained_log_has_two_alarms" {
       RetainedLogPercent = 50
     }
     error_message = "the module creates other alarms"
+  }
+  assert {
+    condition     = { for a in aws_cloudwatch_metric_alarm.rds : a.dimensions.DBInstanceIdentifier => a.threshold } == { shop = 1000 }
+    error_message = "nothing watches the slot while the job is down"
   }
 }

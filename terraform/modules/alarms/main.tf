@@ -62,3 +62,20 @@ resource "aws_cloudwatch_metric_alarm" "sink" {
   ok_actions          = var.alarms.actions
   treat_missing_data  = "notBreaching"
 }
+
+# A job that is down cannot measure its slot, but RDS can. Its metric covers all slots of the server.
+resource "aws_cloudwatch_metric_alarm" "rds" {
+  count               = var.alarms.retained_log_bytes > 0 ? length(var.alarms.rds_instances) : 0
+  alarm_name          = "sabot-${var.job}-retained-log-on-${var.alarms.rds_instances[count.index]}"
+  alarm_description   = "A replication slot, perhaps that of job ${var.job}, retains a large log. See ${local.runbook}#retained-log"
+  namespace           = "AWS/RDS"
+  metric_name         = "OldestReplicationSlotLag"
+  dimensions          = { DBInstanceIdentifier = var.alarms.rds_instances[count.index] }
+  statistic           = "Maximum"
+  period              = 300
+  evaluation_periods  = 1
+  comparison_operator = "GreaterThanOrEqualToThreshold"
+  threshold           = var.alarms.retained_log_bytes
+  alarm_actions       = var.alarms.actions
+  ok_actions          = var.alarms.actions
+}

@@ -27,6 +27,7 @@ variable "alarms" {
     files_set_aside      = number
     retained_log_bytes   = number
     retained_log_percent = number
+    rds_instances        = optional(list(string), [])
     actions              = list(string)
   })
 }

@@ -222,6 +222,7 @@ variable "alarms" {
     files_set_aside      = optional(number, 1)
     retained_log_bytes   = optional(number, 5368709120) # 5 GiB
     retained_log_percent = optional(number, 50)
+    rds_instances        = optional(list(string), [])
     actions              = optional(list(string), [])
   })
   default = {}

@@ -66,7 +66,7 @@ run "an_idle_job_has_few_alarms" {
     error_message = "the schedule or the function has another interval"
   }
   assert {
-    condition     = module.alarms.metrics == ["Failed", "StalledSeconds"] && !contains(keys(local.environment), "SABOT_METRICS")
+    condition     = length(module.alarms.metrics) == 4 && local.environment.SABOT_METRICS == "RetainedLogBytes>=5368709120,RetainedLogPercent>=50"
     error_message = "the job has other alarms or metrics"
   }
 }
@@ -75,7 +75,7 @@ run "an_alarm_turns_on_its_metric" {
   command = plan
   variables {
     every  = "2h"
-    alarms = { lag = 600, dead_letters = 1 }
+    alarms = { lag = 600, dead_letters = 1, retained_log_bytes = 0, retained_log_percent = 0 }
   }
   assert {
     condition     = local.environment.SABOT_METRICS == "DeadLetters,LagSeconds" && local.period > 7200

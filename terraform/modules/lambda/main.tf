@@ -19,8 +19,13 @@ locals {
 
   minutes = endswith(var.every, "h") ? 60 * trimsuffix(var.every, "h") : tonumber(trimsuffix(var.every, "m"))
 
+  # A metric is billed for the hours in which it has data, so a healthy slot reports none.
+  minimums = { RetainedLogBytes = var.alarms.retained_log_bytes, RetainedLogPercent = var.alarms.retained_log_percent }
+
   # The function reports these two by itself, as far as their alarms need them.
-  metrics = sort(setsubtract(module.alarms.metrics, ["Failed", "StalledSeconds"]))
+  metrics = [
+    for name in setsubtract(module.alarms.metrics, ["Failed", "StalledSeconds"]) : try("${name}>=${local.minimums[name]}", name)
+  ]
 
   # The cache takes three quarters of the disk, and holds the outputs of compactions beside their inputs.
   disk = coalesce(var.disk, min(10240, max(512, ceil(2 * var.state_size))))

@@ -248,7 +248,8 @@ variable "permissions_boundary" {
 variable "alarms" {
   description = <<-EOT
     Threshold of each alarm (0: no alarm), and ARNs to notify. lag, stalled and slow_sink are seconds. Each of sinks gets a
-    slow_sink alarm of its own. An alarm also turns on its metric, and the two cost up to $0.40 a month.
+    slow_sink alarm of its own. An alarm also turns on its metric, and the two cost up to $0.40 a month. Each of
+    rds_instances gets a retained_log_bytes alarm that also works while the job is not running.
   EOT
   type = object({
     failed               = optional(number, 1)
@@ -260,8 +261,9 @@ variable "alarms" {
     failing_rows         = optional(number, 0)
     late_rows            = optional(number, 0)
     files_set_aside      = optional(number, 0)
-    retained_log_bytes   = optional(number, 0)
-    retained_log_percent = optional(number, 0)
+    retained_log_bytes   = optional(number, 5368709120) # 5 GiB
+    retained_log_percent = optional(number, 50)
+    rds_instances        = optional(list(string), [])
     actions              = optional(list(string), [])
   })
   default = {}
