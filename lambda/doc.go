@@ -18,6 +18,9 @@
 // Readers invoke the alias "wake" to get fresh rows. Through it, the function ignores its payload.
 // SABOT_EVERY tells them how often the schedule runs; see docs/query/fresh-reads.md.
 //
+// The event {"sabot":"check"} tests the secrets, the bucket, the sources and the sinks, and changes
+// nothing.
+//
 // SABOT_SECRETS sets environment variables from Secrets Manager and SSM; see
 // docs/operate/lambda.md.
 //

@@ -34,6 +34,8 @@ func TestMain(m *testing.M) {
 		lambda.Main(events)
 	case "orders":
 		lambda.Main(orders)
+	case "script":
+		lambda.Main(script)
 	}
 	os.Exit(m.Run())
 }

@@ -96,13 +96,16 @@ func taskError(payload []byte) error {
 func (f *function) handle(ctx context.Context, event json.RawMessage) (any, error) {
 	f.busy.Lock()
 	defer f.busy.Unlock()
+	_, isWoken := wakeAlias(ctx)
+	if !isWoken && string(event) == checkEvent {
+		return f.check(ctx)
+	}
 	if err := f.configure(ctx); err != nil {
 		if job := os.Getenv("SABOT_AS"); job != "" { // otherwise only the flags reveal the name for the metric
 			err = errors.Join(err, Reply{}.record(os.Stdout, job, nil, nil, err))
 		}
 		return nil, reported(err)
 	}
-	_, isWoken := wakeAlias(ctx)
 	// Whoever may invoke only the alias must be able to send neither rows nor tasks.
 	if isWoken || string(event) == fresh.WakeEvent {
 		return f.wake(ctx)

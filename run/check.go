@@ -38,6 +38,9 @@ const (
 	checkWait    = 2 * time.Second
 )
 
+// invocationCheckTimeout limits each check in a function, which may have only a fraction of a CPU.
+const invocationCheckTimeout = 20 * time.Second
+
 // newDryRun returns an environment without a store, for the commands that change nothing, and the
 // options with their defaults.
 func newDryRun(job *sabot.Job, o Options) (*startup.Env, Options, error) {
@@ -97,17 +100,36 @@ type checker struct {
 // executeCheck runs the check subcommand and returns the exit code.
 func executeCheck(ctx context.Context, f jobcmd.Check, o Options, stdout io.Writer, job *sabot.Job) int {
 	report := &preflight.Report{Timeout: f.Timeout}
-	env, o, err := newDryRun(job, o)
-	report.Section("job").Problem(err)
-	if err == nil {
-		c := &checker{env: env, intent: o.intent(), plans: o.Plans, paths: checkpoint.NewPaths(env.Job.Outline.Job),
-			plan: env.Job.Outline, report: report, inputs: map[string]preflight.Input{}}
-		c.checkAll(o.withBuckets(ctx))
-	}
+	checkJob(ctx, report, job, o, false)
 	if report.Print(stdout) > 0 {
 		return exitUsage
 	}
 	return exitDone
+}
+
+// CheckInvocation runs the tests of the check subcommand for a job that [Invoke] will run. It
+// writes the findings to w, and returns the problems among them. It changes nothing and takes no
+// lease, so another process may be running the job. If a server is unreachable, the error is of
+// kind sabot.Retry.
+func CheckInvocation(ctx context.Context, job *sabot.Job, o Options, w io.Writer) error {
+	o.UntilIdle = true
+	report := &preflight.Report{Timeout: invocationCheckTimeout}
+	checkJob(ctx, report, job, o, true)
+	report.Print(w)
+	return report.Err()
+}
+
+// checkJob adds the findings of all checks to a report.
+func checkJob(ctx context.Context, report *preflight.Report, job *sabot.Job, o Options, isInvocation bool) {
+	env, o, err := newDryRun(job, o)
+	report.Section("job").Problem(err)
+	if err != nil {
+		return
+	}
+	c := &checker{env: env, intent: o.intent(), plans: o.Plans, paths: checkpoint.NewPaths(env.Job.Outline.Job),
+		plan: env.Job.Outline, report: report, inputs: map[string]preflight.Input{}}
+	c.intent.Invocation = isInvocation
+	c.checkAll(o.withBuckets(ctx))
 }
 
 func (c *checker) section(n *plan.Node) *preflight.Section {
@@ -139,6 +161,9 @@ func (c *checker) checkAll(ctx context.Context) {
 		c.report.Section("job").Problem(preflight.Within(ctx, c.report.Timeout, func(ctx context.Context) error {
 			p, err := startup.Resolve(dryrun.With(ctx, nil), c.env, c.intent, c.old)
 			c.plan = withoutCopies(p)
+			if c.intent.Invocation && errors.Is(err, connectors.ErrNoInput) {
+				return nil // A later invocation will find the input.
+			}
 			return err
 		}))
 	}
@@ -289,7 +314,7 @@ func (c *checker) connect(ctx context.Context, n *plan.Node) error {
 	req.Source = n.TableName()
 	source := n.Impl.(connectors.Source)
 	schema, splits, err := source.Describe(ctx, req)
-	if errors.Is(err, connectors.ErrNoInput) && startup.DiscovererOf(n) != nil {
+	if errors.Is(err, connectors.ErrNoInput) && (c.intent.Invocation || startup.DiscovererOf(n) != nil) {
 		dryrun.Note(ctx, "the job will wait for its first input: %v", err)
 		return nil
 	}

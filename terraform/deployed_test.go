@@ -23,7 +23,7 @@ const flightsFile = "../testdata/flights.parquet"
 func TestLambdaExample(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
-	w := newWorkspace(t)
+	w := newWorkspace(t).withFunctions(programtest.Path(t, "examples/flights"))
 	all := w.deploy("examples/lambda", w.settings("lambda")...)
 	bucket := bucketOf(t, all)
 	f := w.aws.startFunction("sabot-flights", programtest.Path(t, "examples/flights"))
@@ -76,7 +76,7 @@ func TestJobFiles(t *testing.T) {
 	t.Parallel()
 	const folder, row = "testdata/jobfiles", `{"n":1,"label":"a;b=c open sesame"}`
 	const token = "the token of the hooks"
-	w := newWorkspace(t)
+	w := newWorkspace(t).withFunctions(programtest.Path(t, "cmd/sabot"))
 	bundle := strings.Repeat("larger than an environment\n", 8000)
 	w.write(folder+"/ca.pem", bundle)
 	checkFiles := func(tmp string) {

@@ -14,7 +14,7 @@ import (
 func TestNewProjects(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
-	w := newWorkspace(t)
+	w := newWorkspace(t).withFunctions(programtest.Path(t, "cmd/sabot"))
 	for _, language := range []scaffold.Language{scaffold.SQL, scaffold.Go} {
 		if _, err := scaffold.Write(filepath.Join(w.dir, string(language)), language, ".."); err != nil {
 			t.Fatal(err)

@@ -17,7 +17,7 @@ func TestLakehouseExample(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
 	const folder = "examples/lakehouse"
-	w := newWorkspace(t)
+	w := newWorkspace(t).withFunctions(programtest.Path(t, "cmd/sabot"))
 	if err := os.CopyFS(filepath.Join(w.dir, folder), os.DirFS("../"+folder)); err != nil {
 		t.Fatal(err)
 	}

@@ -25,10 +25,10 @@ func TestPythonExample(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
 	const folder = "examples/python"
-	w := newWorkspace(t)
+	program := pythonImage(t)
+	w := newWorkspace(t).withFunctions(program)
 	w.write(folder+"/ecs.tf", read(t, "testdata/python.tf"))
 	bucket := bucketOf(t, w.deploy(folder, w.settings("python")...))
-	program := pythonImage(t)
 
 	f := w.aws.startFunction("sabot-cities", program)
 	f.invoke("{}", 0)

@@ -34,7 +34,7 @@ type scriptRun struct {
 
 func startScript(t *testing.T, sabot string) scriptRun {
 	t.Parallel()
-	w := newWorkspace(t)
+	w := newWorkspace(t).withFunctions(programtest.Path(t, "examples/flights"))
 	script, err := filepath.Abs("try-aws")
 	if err != nil {
 		t.Fatal(err)

@@ -110,7 +110,7 @@ func (s Source) Describe(ctx context.Context, req connectors.DescribeRequest) (
 		return nil, nil, sabot.WithKind(sabot.Invalid, err)
 	}
 	schema, err := s.input().Describe(ctx, req.Known)
-	if dryrun.Checking(ctx) {
+	if dryrun.Checking(ctx) && connectors.InboxFrom(ctx) == nil { // A function does not listen.
 		s.checkListener(ctx, req.Known != nil)
 	}
 	return schema, []connectors.Split{{ID: "inbox"}}, err

@@ -112,6 +112,26 @@ func Within(ctx context.Context, timeout time.Duration, f func(context.Context) 
 	}
 }
 
+// Err returns all problems as one error, or nil. Its kind is Retry if any server is unreachable.
+func (r *Report) Err() error {
+	var problems []error
+	kind := base.Invalid
+	for _, s := range r.sections {
+		s.mu.Lock()
+		for _, text := range s.problems {
+			problems = append(problems, fmt.Errorf("%s: %s", s.name, text))
+		}
+		if s.unreachable {
+			kind = base.Retry
+		}
+		s.mu.Unlock()
+	}
+	if problems == nil {
+		return nil
+	}
+	return base.WithKind(kind, errors.Join(problems...))
+}
+
 // Print writes all findings, and returns the number of problems.
 func (r *Report) Print(w io.Writer) (problems int) {
 	const indent = "        "

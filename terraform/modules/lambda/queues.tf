@@ -95,4 +95,6 @@ resource "aws_lambda_event_source_mapping" "queue" {
       maximum_concurrency = scaling_config.value
     }
   }
+
+  depends_on = [aws_lambda_invocation.check]
 }

@@ -38,5 +38,7 @@ resource "aws_scheduler_schedule" "invocation" {
       maximum_event_age_in_seconds = 60
     }
   }
-  depends_on = [aws_iam_role_policy.schedule]
+
+  # A new job that fails its check must not start, or it could leave a replication slot.
+  depends_on = [aws_iam_role_policy.schedule, aws_lambda_invocation.check]
 }

@@ -8,7 +8,7 @@ variable "job" {
 }
 
 variable "package" {
-  description = "The function's code: the path of a zip file from make lambda, or the URI of an image in ECR, with a single-platform tag such as 1-arm64."
+  description = "The function's code: the path of a zip file from a release or make lambda, or the URI of an image in ECR, with a single-platform tag such as 1-arm64."
   type = object({
     zip   = optional(string)
     image = optional(string)
@@ -137,6 +137,12 @@ variable "every" {
     condition     = can(regex("^(([1-9][0-9]?|[1-6][0-9][0-9]|7[01][0-9]|720)m?|([1-9]|1[0-2])h)$", var.every))
     error_message = "Write the interval in whole minutes or hours, from \"1m\" to \"12h\"."
   }
+}
+
+variable "check" {
+  description = "Whether apply has the function test its deployment after each change. Turn it off to deploy despite a known problem."
+  type        = bool
+  default     = true
 }
 
 variable "reserve" {
