@@ -43,7 +43,7 @@ locals {
     var.environment,
     { for flag, value in var.parameters : "SABOT_${upper(replace(flag, "-", "_"))}" => value },
     {
-      SABOT_AS     = var.job # the alarms look for metrics of this name
+      SABOT_AS     = module.removal.job # the alarms look for metrics of this name
       SABOT_BUCKET = local.state
       SABOT_EVERY  = "${local.minutes}m"
     },
@@ -71,6 +71,18 @@ module "files" {
   role         = module.role.name
   files        = var.files
   secret_files = var.secret_files
+}
+
+module "removal" {
+  source = "../removal"
+  bucket = var.bucket
+  prefix = var.prefix
+  job    = var.job
+  protects = [
+    aws_scheduler_schedule.invocation.id, aws_lambda_alias.wake.id, aws_lambda_function_event_invoke_config.job.id,
+    aws_lambda_event_source_mapping.queue[*].id, aws_cloudwatch_event_target.files[*].id,
+    aws_cloudwatch_metric_alarm.invocations.id, module.alarms,
+  ]
 }
 
 resource "aws_cloudwatch_log_group" "job" {
