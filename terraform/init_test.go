@@ -15,18 +15,20 @@ func TestNewProjects(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
 	w := newWorkspace(t).withFunctions(programtest.Path(t, "cmd/sabot"))
+	origin := scaffold.Origin{Checkout: ".."}
 	for _, language := range []scaffold.Language{scaffold.SQL, scaffold.Go} {
-		if _, err := scaffold.Write(filepath.Join(w.dir, string(language)), language, ".."); err != nil {
+		if _, err := scaffold.Write(filepath.Join(w.dir, string(language)), language, origin); err != nil {
 			t.Fatal(err)
 		}
 	}
-	database := &survey.Survey{Server: survey.Server{Connector: "postgres", Variable: "PGURL"}}
-	for project, hasLake := range map[string]bool{"lake": true, "views": false} {
-		if _, err := scaffold.WriteMirror(filepath.Join(w.dir, project), "..", database, hasLake); err != nil {
+	database := &survey.Survey{Server: survey.Server{Connector: "mysql", Variable: "MYSQL_URL"}}
+	for project, onLambda := range map[string]bool{"function": true, "container": false} {
+		options := scaffold.MirrorOptions{HasLake: true, OnLambda: onLambda}
+		if _, err := scaffold.WriteMirror(filepath.Join(w.dir, project), origin, database, options); err != nil {
 			t.Fatal(err)
 		}
 	}
-	for _, project := range []string{"sql", "go", "lake", "views"} {
+	for _, project := range []string{"sql", "go", "function", "container"} {
 		folder := project + "/terraform"
 		w.write(folder+"/function.zip", "a package")
 		w.must(folder, "fmt", "-check", "-diff")
@@ -34,7 +36,7 @@ func TestNewProjects(t *testing.T) {
 		w.must(folder, "validate")
 	}
 
-	bucket := bucketOf(t, w.deploy("sql/terraform"))
+	bucket := bucketOf(t, w.deploy("sql/terraform", "-var", "alarm_email="))
 	f := w.aws.startFunction("sabot-sql", programtest.Path(t, "cmd/sabot"))
 	f.invoke("{}", 0)
 	w.aws.s3("PUT", bucket+"/input/orders.jsonl", read(t, filepath.Join(w.dir, "sql/input/orders.jsonl")))

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"path/filepath"
+	"runtime/debug"
 	"strings"
 
 	"github.com/dustin/go-humanize/english"
@@ -19,6 +20,7 @@ type initCmd struct {
 	Dir      string `arg:"" optional:"" default:"." help:"Folder of the project, which also names the job (default: the current folder)."`
 	From     string `help:"Write a job in which SQL clients create views over the database at this postgres:// or mysql:// URL, instead of one that reads sample data. The URL is not stored." env:"-" placeholder:"URL"`
 	Lake     bool   `help:"With --from, copy all tables of the database to Iceberg instead." env:"-"`
+	Lambda   bool   `help:"With --from, write a Terraform configuration for AWS Lambda instead of one container on ECS." env:"-"`
 	Language string `help:"Language of the job: sql or go (default ${default})." enum:"sql,go" default:"sql" placeholder:"NAME"`
 	Python   bool   `help:"Write a job in SQL that calls functions in a Python module, with tests for pytest." env:"-"`
 	Checkout string `help:"Clone of Sabot's repository, for the Go module and the Terraform modules (default: the one that contains this program or the project, or is next to the project)." placeholder:"DIR"`
@@ -27,6 +29,9 @@ type initCmd struct {
 
 // Run writes the project, and prints the next commands.
 func (c initCmd) Run(ctx context.Context, w io.Writer) error {
+	if c.Lambda && c.From == "" {
+		return usageError("--lambda needs --from")
+	}
 	if c.Python {
 		return c.writePython(w)
 	}
@@ -113,8 +118,12 @@ func (c initCmd) write(ctx context.Context) (files []string, database *survey.Su
 	if c.From == "" && c.Lake {
 		return nil, nil, usageError("--lake needs --from")
 	}
+	origin := scaffold.Origin{Checkout: c.Checkout}
+	if info, ok := debug.ReadBuildInfo(); ok {
+		origin.Version = info.Main.Version
+	}
 	if c.From == "" {
-		files, err = scaffold.Write(c.Dir, scaffold.Language(c.Language), c.Checkout)
+		files, err = scaffold.Write(c.Dir, scaffold.Language(c.Language), origin)
 		return files, nil, err
 	}
 	if c.Language != string(scaffold.SQL) {
@@ -127,7 +136,7 @@ func (c initCmd) write(ctx context.Context) (files []string, database *survey.Su
 	if database, err = surveyDatabase(ctx, c.From, job, mirror); err != nil {
 		return nil, nil, err
 	}
-	files, err = scaffold.WriteMirror(c.Dir, c.Checkout, database, c.Lake)
+	files, err = scaffold.WriteMirror(c.Dir, origin, database, scaffold.MirrorOptions{HasLake: c.Lake, OnLambda: c.Lambda})
 	return files, database, err
 }
 

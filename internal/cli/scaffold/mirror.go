@@ -27,10 +27,15 @@ func mirrorName(job string) string {
 	return name
 }
 
-// WriteMirror is like Write for a project that mirrors a database. With a lake, it copies the tables to
-// Iceberg. Without one, clients create its views. No file has the database's URL.
-func WriteMirror(dir, checkout string, s *survey.Survey, hasLake bool) ([]string, error) {
-	p, err := newProject(dir, SQL, checkout)
+// MirrorOptions selects the form of a project that mirrors a database.
+type MirrorOptions struct {
+	HasLake  bool // the job copies the tables to Iceberg; otherwise clients create its views
+	OnLambda bool // it is deployed as a function instead of one container
+}
+
+// WriteMirror is like Write for a project that mirrors a database. No file has the database's URL.
+func WriteMirror(dir string, origin Origin, s *survey.Survey, o MirrorOptions) ([]string, error) {
+	p, err := newProject(dir, SQL, origin)
 	if err != nil {
 		return nil, err
 	}
@@ -38,10 +43,11 @@ func WriteMirror(dir, checkout string, s *survey.Survey, hasLake bool) ([]string
 	if err != nil {
 		return nil, err
 	}
-	p.Database = &mirrored{Survey: s, Mirror: strfunc.QuoteIdentifier(name), HasLake: hasLake}
-	if !hasLake {
+	p.OnLambda = o.OnLambda
+	p.Database = &mirrored{Survey: s, Mirror: strfunc.QuoteIdentifier(name), HasLake: o.HasLake}
+	if !o.HasLake {
 		p.Database.Steps = FirstSteps(p.Name, s)
-		return p.write(dir, "mirror", "views")
+		return p.write(dir, "mirror", "aws", "views")
 	}
 	p.Database.View = firstView(name, s.Tables)
 	p.Database.Size = strings.ReplaceAll(humanize.Bytes(uint64(s.Size())), " ", "")
@@ -51,7 +57,7 @@ func WriteMirror(dir, checkout string, s *survey.Survey, hasLake bool) ([]string
 			p.Database.Example = t.Name.Schema + "/" + t.Name.Table
 		}
 	}
-	return p.write(dir, "mirror", "lake")
+	return p.write(dir, "mirror", "aws", "lake")
 }
 
 // RunAndServe is the command that starts a project without a lake.

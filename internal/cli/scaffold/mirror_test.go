@@ -86,7 +86,7 @@ func TestProjectsWithAMirror(t *testing.T) {
 				t.Errorf("the survey has %d tables, and sets aside %v", len(s.Tables), s.SetAside)
 			}
 			dir := filepath.Join(t.TempDir(), name)
-			if _, err := WriteMirror(dir, "", s, true); err != nil {
+			if _, err := WriteMirror(dir, Origin{}, s, MirrorOptions{HasLake: true}); err != nil {
 				t.Fatal(err)
 			}
 			job := jobtest.Job{File: "job.sql", Text: read(t, dir, "job.sql")}

@@ -3,8 +3,9 @@
 // package never replaces a file.
 //
 // A project consists of the folders in templates that its language selects, of the folder python,
-// or of the folder mirror and either lake or views. Every file there is a text/template whose name
-// ends in .tmpl, which hides it from the Go and Terraform tools.
+// or of the folder mirror and either lake or views. The folder aws is part of every Terraform
+// configuration, and deploy.tmpl has the sections that the READMEs share. Every file there is a
+// text/template whose name ends in .tmpl, which hides it from the Go and Terraform tools.
 package scaffold
 
 import (
@@ -43,8 +44,18 @@ type project struct {
 	Name     string
 	Language Language
 	Checkout string    // relative to the project, with slashes; empty if there is none
-	Modules  string    // the source of the Terraform modules, as seen from the folder terraform
+	Ref      string    // the Git reference to use if there is no checkout
+	Release  string    // the number of the release that Ref names, if any
+	OnLambda bool      // otherwise the job is deployed as one container
 	Database *mirrored // nil unless the job is a mirror
+}
+
+// Module returns the source of a Terraform module, as seen from the folder terraform.
+func (p project) Module(name string) string {
+	if p.Checkout == "" {
+		return module + "//terraform/modules/" + name + "?ref=" + p.Ref
+	}
+	return filepath.ToSlash(filepath.Join("..", p.Checkout, "terraform", "modules", name))
 }
 
 // mirrored is the data of the templates for a project with a mirror.
@@ -59,18 +70,19 @@ type mirrored struct {
 }
 
 // Write creates a project in dir, and returns the names of its files. If one of them exists, it
-// writes none. The project uses the code in checkout, or the published repository if that is empty.
-func Write(dir string, language Language, checkout string) ([]string, error) {
-	p, err := newProject(dir, language, checkout)
+// writes none.
+func Write(dir string, language Language, origin Origin) ([]string, error) {
+	p, err := newProject(dir, language, origin)
 	if err != nil {
 		return nil, err
 	}
-	return p.write(dir, "all", string(language))
+	p.OnLambda = true
+	return p.write(dir, "all", "aws", string(language))
 }
 
 // WritePython is like Write for a job in SQL that calls Python handlers.
 func WritePython(dir string) ([]string, error) {
-	p, err := newProject(dir, SQL, "")
+	p, err := newProject(dir, SQL, Origin{})
 	if err != nil {
 		return nil, err
 	}
@@ -100,14 +112,12 @@ func (p project) write(dir string, folders ...string) ([]string, error) {
 	return names, nil
 }
 
-func newProject(dir string, language Language, checkout string) (project, error) {
+func newProject(dir string, language Language, origin Origin) (project, error) {
 	dir, err := resolve(dir)
-	p := project{
-		Name:     jobName(filepath.Base(dir)),
-		Language: language,
-		Modules:  module + "//terraform/modules",
-	}
+	p := project{Name: jobName(filepath.Base(dir)), Language: language}
+	checkout := origin.Checkout
 	if err != nil || checkout == "" {
+		p.Ref, p.Release = origin.pin()
 		return p, err
 	}
 	if !isCheckout(checkout) {
@@ -121,7 +131,6 @@ func newProject(dir string, language Language, checkout string) (project, error)
 	if p.Checkout = filepath.ToSlash(relative); !strings.HasPrefix(p.Checkout+"/", "../") {
 		p.Checkout = "./" + p.Checkout
 	}
-	p.Modules = filepath.ToSlash(filepath.Join("..", relative, "terraform", "modules"))
 	return p, err
 }
 
@@ -141,7 +150,7 @@ func (p project) render(folders []string) (map[string][]byte, error) {
 			if err != nil || d.IsDir() {
 				return err
 			}
-			t, err := template.New(d.Name()).Funcs(functions).ParseFS(templates, path)
+			t, err := template.New(d.Name()).Funcs(functions).ParseFS(templates, path, "templates/deploy.tmpl")
 			if err != nil {
 				return err
 			}

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/sabot-stream/sabot/internal/cli/survey"
 	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
 )
 
@@ -24,7 +25,7 @@ func TestAnExistingFileStopsEverything(t *testing.T) {
 	if err := create(filepath.Join(dir, "job.slt"), []byte("mine")); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := Write(dir, SQL, ""); err == nil || !strings.Contains(err.Error(), "already has job.slt") {
+	if _, err := Write(dir, SQL, Origin{}); err == nil || !strings.Contains(err.Error(), "already has job.slt") {
 		t.Errorf("got %v, want an error about job.slt", err)
 	}
 	if entries, _ := os.ReadDir(dir); len(entries) != 1 || read(t, dir, "job.slt") != "mine" {
@@ -42,10 +43,10 @@ func TestProjectsReferToTheCheckout(t *testing.T) {
 		{"beside", checkout, `=> "../sabot"`, `"../../sabot/terraform/modules/lambda"`},
 		{"sabot/inside", checkout, `=> ".."`, `"../../terraform/modules/lambda"`},
 		{".", checkout, `=> "./sabot"`, `"../sabot/terraform/modules/lambda"`},
-		{"alone", "", "go 1.", `"` + module + `//terraform/modules/lambda"`},
+		{"alone", "", module + " v1.2.3", `"` + module + `//terraform/modules/lambda?ref=v1.2.3"`},
 	} {
 		dir := filepath.Join(top, c.dir)
-		if _, err := Write(dir, Go, c.checkout); err != nil {
+		if _, err := Write(dir, Go, Origin{c.checkout, "v1.2.3"}); err != nil {
 			t.Fatal(err)
 		}
 		for file, want := range map[string]string{"go.mod": c.replace, "terraform/main.tf": c.modules} {
@@ -59,9 +60,37 @@ func TestProjectsReferToTheCheckout(t *testing.T) {
 			}
 		}
 	}
-	_, err := Write(filepath.Join(top, "other"), Go, top)
+	_, err := Write(filepath.Join(top, "other"), Go, Origin{Checkout: top})
 	if err == nil || !strings.Contains(err.Error(), "is not a clone") {
 		t.Errorf("a wrong checkout gave %v", err)
+	}
+}
+
+func TestProjectsPinTheirVersion(t *testing.T) {
+	const commit = "0123456789ab"
+	for _, c := range []struct {
+		version         string
+		onLambda        bool
+		module, program string
+		needsGo         bool
+	}{
+		{"v1.2.3", false, "ecs?ref=v1.2.3", `"ghcr.io/sabot-stream/sabot:1.2.3"`, false},
+		{"v1.2.3-rc.1", true, "lambda?ref=v1.2.3-rc.1", "download/v1.2.3-rc.1/sabot-1.2.3-rc.1-lambda-arm64.zip", false},
+		{"v1.2.4-0.20260102150405-" + commit + "+dirty", true, "lambda?ref=" + commit, "checkout " + commit, true},
+		{"(devel)", false, "ecs?ref=main", "make -C sabot image", true},
+	} {
+		dir := t.TempDir()
+		_, err := WriteMirror(dir, Origin{Version: c.version}, &survey.Survey{}, MirrorOptions{OnLambda: c.onLambda})
+		if err != nil {
+			t.Fatal(err)
+		}
+		text := read(t, dir, "terraform/main.tf") + read(t, dir, "README.md")
+		if !strings.Contains(text, c.module) || !strings.Contains(text, c.program) {
+			t.Errorf("the project of %s lacks %s or %s:\n%s", c.version, c.module, c.program, text)
+		}
+		if strings.Contains(text, "git clone") != c.needsGo || strings.Contains(text, " Go") != c.needsGo {
+			t.Errorf("the project of %s should need Go and a clone: %v\n%s", c.version, c.needsGo, text)
+		}
 	}
 }
 
