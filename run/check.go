@@ -23,10 +23,12 @@ import (
 	"github.com/sabot-stream/sabot/internal/base/dryrun"
 	"github.com/sabot-stream/sabot/internal/cli/jobcmd"
 	"github.com/sabot-stream/sabot/internal/cli/preflight"
+	"github.com/sabot-stream/sabot/internal/control/request"
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/plan/udf"
 	"github.com/sabot-stream/sabot/internal/planner"
 	"github.com/sabot-stream/sabot/internal/startup"
+	"github.com/sabot-stream/sabot/internal/startup/teardown"
 	"github.com/sabot-stream/sabot/internal/worker"
 	"github.com/sabot-stream/sabot/objstore/bucketurl"
 	"github.com/sabot-stream/sabot/objstore/mem"
@@ -257,6 +259,11 @@ func (c *checker) checkBucket(ctx context.Context) error {
 	}
 	if c.old != nil && !c.intent.StartOver {
 		dryrun.Problem(ctx, c.checkObjects(ctx))
+	}
+	// A start continues without the requests if it cannot read them.
+	requests, err := request.Owner.Read(ctx, c.env.Store)
+	if err == nil && teardown.IsRemoved(requests, c.old) && !c.intent.StartOver {
+		dryrun.Problem(ctx, teardown.ErrRemoved)
 	}
 	return startup.CheckSettings(ctx, c.fork(ctx))
 }

@@ -101,7 +101,12 @@ func TestProjectFromInitToDestroy(t *testing.T) {
 		}
 
 		s.remove()
-		schedule.runtime.send("POST", "/2015-03-31/functions/function/invocations", "{}", nil)
+		for event, want := range map[string]string{"{}": `"why":"removed"`, `{"sabot":"check"}`: "has been removed"} {
+			_, reply := schedule.runtime.try(credentials{}, "", "POST", "/2015-03-31/functions/function/invocations", event, nil)
+			if !strings.Contains(string(reply), want) {
+				t.Errorf("after sabot rm, the reply to %s is %s, want %s", event, reply, want)
+			}
+		}
 		s.destroy()
 	})
 }
