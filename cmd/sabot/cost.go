@@ -22,21 +22,23 @@ type costCmd struct {
 	StateSize     string        `help:"Size of the job's state, such as 2GB (default: that of the job, or too small to matter)." placeholder:"SIZE"`
 	RowSize       string        `help:"Bytes of state that an event rewrites, in all tables together (default: as in the job, or 1kB with --state-size)." placeholder:"SIZE"`
 	Disk          amount.Count  `help:"Size of the Lambda function's disk in MB (default: twice the state, from 512 to 10240)." env:"-" placeholder:"MB"`
-	On            string        `help:"Platform: lambda, ecs or kubernetes (default: all)." enum:",lambda,ecs,kubernetes" default:"" placeholder:"NAME"`
+	On            string        `help:"Platform: container (one task on ECS), lambda, ecs (a cluster) or kubernetes (default: all)." enum:",container,lambda,ecs,kubernetes" default:"" placeholder:"NAME"`
 	PerCPU        amount.Rate   `name:"per-cpu" help:"Events per second per vCPU (default ${default}). Measure this with your own job." default:"200k" placeholder:"N"`
 	Every         time.Duration `name:"invoke-every" help:"Time between Lambda invocations (default ${default})." default:"1m" placeholder:"DURATION"`
-	Checkpoint    time.Duration `help:"Checkpoint interval (default 1s; in a large cluster, 1s for every eight workers)." placeholder:"DURATION"`
+	Checkpoint    time.Duration `help:"Checkpoint interval (default 1s; 10s in one container; in a large cluster, 1s for every eight workers)." placeholder:"DURATION"`
 	MaxWorkers    amount.Count  `help:"Lambda tasks that may run at the same time (default ${default}); 1: no fan-out." default:"16" env:"-" placeholder:"N"`
 	Files         amount.Count  `help:"Number of files in the watched S3 folder (default ${default}); 0: the job watches none." default:"1000" placeholder:"N"`
 	Watch         time.Duration `name:"list-every" help:"Time between a cluster's listings of that folder (default ${default})." default:"10s" placeholder:"DURATION"`
 	Notifications bool          `help:"S3 notifies the Lambda function of new files."`
 	NewFiles      amount.Count  `help:"New files per hour, with --notifications (default ${default})." default:"60" placeholder:"N"`
 	Relist        time.Duration `help:"Time between full listings, with --notifications (default ${default})." default:"1h" placeholder:"DURATION"`
-	PublicIP      bool          `name:"public-ip" help:"ECS tasks have public IP addresses."`
+	Postgres      bool          `help:"The job keeps views over PostgreSQL, instead of watching a folder." env:"-"`
+	Network       cost.Network  `help:"The network: public (tasks have public addresses), endpoints (the same, with a function in the VPC), nat (a NAT gateway) or existing (paid for already). Default: ${default}." enum:"public,endpoints,nat,existing" default:"public" env:"-" placeholder:"NAME"`
 	KMS           bool          `name:"kms" help:"The job has its own KMS key."`
 	Secrets       amount.Count  `help:"Number of the job's own secrets in Secrets Manager." env:"-" placeholder:"N"`
-	SQLServers    amount.Count  `group:"SQL server" name:"sql-servers" help:"Number of SQL servers (default: none)." env:"-" placeholder:"N"`
+	SQLServers    amount.Count  `group:"SQL server" name:"sql-servers" help:"Number of SQL servers (default: one if there are queries or subscribers). The container has its own." env:"-" placeholder:"N"`
 	QueryRate     amount.Rate   `group:"SQL server" help:"Queries of small views per second." env:"-" placeholder:"N"`
+	FreshReads    bool          `group:"SQL server" help:"These queries set max_staleness = 0." env:"-"`
 	Subscribed    bool          `group:"SQL server" help:"Clients subscribe to the job's views all the time." env:"-"`
 	Metrics       []string      `group:"Measurement" help:"Count the requests of the running process with this --http address. May be repeated." env:"-" placeholder:"HOST:PORT"`
 	MeasureFor    time.Duration `group:"Measurement" help:"How long to count them (default ${default})." default:"1m" env:"-" placeholder:"DURATION"`
@@ -82,11 +84,16 @@ func (c costCmd) job() (cost.Job, error) {
 		Watch:         c.Watch,
 		Notifications: c.Notifications,
 		Relist:        c.Relist,
-		PublicIP:      c.PublicIP,
+		Postgres:      c.Postgres,
+		Network:       c.Network,
 		KMS:           c.KMS,
 		Secrets:       float64(c.Secrets),
 	}
-	job.Servers = cost.Servers{Count: float64(c.SQLServers), Queries: float64(c.QueryRate), Subscribed: c.Subscribed}
+	job.Servers = cost.Servers{Count: float64(c.SQLServers), Queries: float64(c.QueryRate), Subscribed: c.Subscribed,
+		Fresh: c.FreshReads}
+	if c.QueryRate > 0 || c.Subscribed {
+		job.Servers.Count = max(1, job.Servers.Count)
+	}
 	if c.Rate != nil {
 		job.Rate = float64(*c.Rate)
 	}
@@ -98,8 +105,6 @@ func (c costCmd) job() (cost.Job, error) {
 		return job, usageError("--state-size and --row-size need a size such as 2GB or 500B")
 	case c.Disk != 0 && (c.Disk < 512 || c.Disk > 10240):
 		return job, usageError("--disk must be between 512 and 10240")
-	case c.SQLServers == 0 && (c.QueryRate > 0 || c.Subscribed):
-		return job, usageError("--query-rate and --subscribed need --sql-servers")
 	}
 	return job, nil
 }
@@ -153,17 +158,21 @@ func (c costCmd) Run(ctx context.Context, w io.Writer) error {
 	if job.Mirror, err = c.mirror(ctx); err != nil {
 		return err
 	}
-	if job.Mirror != nil { // it reads no folder, and the URL of its database is a secret
+	if job.Mirror != nil || job.Postgres { // it reads no folder, and the URL of its database is a secret
 		job.Files, job.Notifications, job.Secrets = 0, false, max(1, job.Secrets)
 	}
 	all := []estimate{
 		{On: "lambda", DiskMB: job.Disk()},
+		{On: "container"},
 		{On: "ecs", Items: job.ECS()},
 		{On: "kubernetes", Items: job.Kubernetes()},
 	}
-	// A job that does not fit Lambda is not an error, because the other estimates still apply.
+	// A job that does not fit a platform is not an error, because the other estimates still apply.
 	if all[0].Items, err = job.Lambda(); err != nil {
 		all[0].Cannot = err.Error()
+	}
+	if all[1].Items, err = job.Container(); err != nil {
+		all[1].Cannot = err.Error()
 	}
 	var copyTime time.Duration
 	if job.Mirror != nil {
@@ -199,12 +208,14 @@ func (c costCmd) Run(ctx context.Context, w io.Writer) error {
 	excluded := "sources, sinks"
 	if job.Mirror != nil {
 		printWrapped(w, "", job.Mirror.Assumptions())
+	}
+	if job.Mirror != nil || job.Postgres {
 		excluded = "the database"
 	}
 	if job.State.Bytes == 0 {
 		excluded += ", large state (--state-size)"
 	}
-	_, err = fmt.Fprintf(w, "Excludes %s, NAT, data transfer and free tiers. See docs/operate/cost.md.\n", excluded)
+	_, err = fmt.Fprintf(w, "Excludes %s, data transfer and free tiers. See docs/operate/cost.md.\n", excluded)
 	return err
 }
 

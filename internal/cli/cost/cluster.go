@@ -24,13 +24,23 @@ const (
 	workerCache     = 5e9
 )
 
+// checkpoint returns the time between checkpoints, which fresh reads may shorten.
 func (j Job) checkpoint(workers float64) time.Duration {
-	return cmp.Or(j.Checkpoint, coord.DefaultInterval(int(workers)))
+	interval := cmp.Or(j.Checkpoint, coord.DefaultInterval(int(workers)))
+	if refreshes := j.Servers.refreshes(); refreshes > perMonth(interval) {
+		return max(time.Duration(float64(month)/refreshes), 2*tripTime) // for a pack and a manifest
+	}
+	return interval
 }
 
-// clusterRequests returns a cluster's S3 costs. Each checkpoint writes the manifest and, unless it is
-// small, one pack per worker. An idle job takes no checkpoints.
 func (j Job) clusterRequests(workers float64) []Item {
+	return j.processRequests(workers, leaseReads*readRequest)
+}
+
+// processRequests returns the S3 costs of a long-running job, whose polls cost idleHour dollars an
+// hour. Each checkpoint writes the manifest and, unless it is small, one pack per worker. An idle job
+// takes no checkpoints.
+func (j Job) processRequests(workers, idleHour float64) []Item {
 	interval := j.checkpoint(workers)
 	checkpoints := min(perMonth(interval), j.events())
 	lookups, compactions := j.workerState(workers)
@@ -41,7 +51,7 @@ func (j Job) clusterRequests(workers float64) []Item {
 	}
 	requests := (packs+1)*writeRequest + workers*lookups.dollars()
 	return append([]Item{
-		{"S3: requests for state", checkpoints*requests + leaseReads*month.Hours()*readRequest},
+		{"S3: requests for state", checkpoints*requests + idleHour*month.Hours()},
 		{"S3: shuffle objects", checkpoints * workers * shuffleObjects(sent, workers) * shuffleObjectPrice(workers)},
 		{"S3: compactions", checkpoints * workers * compactions.dollars()},
 		{"S3: listing the input", perMonth(j.Watch) * j.pages() * writeRequest},

@@ -43,6 +43,8 @@ const (
 	// leaseReads is the number of GETs per hour of an idle cluster with a standby, as measured by
 	// requests_idle_with_standby_get in bench/results.jsonl.
 	leaseReads = 779
+	// An invocation takes the lease after leaseDelay, and then writes it at every leaseRenewal.
+	leaseDelay, leaseRenewal = 2 * time.Second, 5 * time.Second / 3
 	// reportBytes is the approximate log volume of an invocation or a coordinator's report.
 	reportBytes = 1000
 )
@@ -68,7 +70,8 @@ type Job struct {
 
 	Mirror *Mirror // may be nil. If it is set, Rate is the mirror's rate of changes.
 
-	PublicIP bool    // whether ECS tasks have public addresses
+	Postgres bool // whether the job has views over PostgreSQL, and so a replication slot
+	Network  Network
 	KMS      bool    // whether the job has its own KMS key
 	Secrets  float64 // the job's own secrets in Secrets Manager
 }
@@ -95,7 +98,9 @@ func perMonth(interval time.Duration) float64 { return month.Seconds() / interva
 func (j Job) Lambda() ([]Item, error) {
 	// A function that waits for its state falls behind just like one that lacks CPU time.
 	scheduled := perMonth(j.Interval)
-	busy := min(scheduled, j.events())
+	// Readers share an invocation that is under way.
+	wakes := min(j.Servers.refreshes(), perMonth(invocationStart+connectTime+busyTrips*tripTime))
+	busy := min(scheduled+wakes, j.events())
 	cpus := (j.Rate/j.PerCPU + busy*j.invoke(busy).seconds/month.Seconds()) / targetUtilization
 	tasks := max(minTasks, math.Ceil(shuffleFactor*cpus))
 	fansOut := cpus > 1 && tasks <= j.MaxWorkers
@@ -104,7 +109,7 @@ func (j Job) Lambda() ([]Item, error) {
 			"they need --max-workers %.0f", j.Rate, lambdaMaxCPUs, tasks)
 	}
 	j.Checkpoint = j.checkpoint(1)
-	invocations, listings := scheduled, scheduled
+	invocations, listings := scheduled+wakes, scheduled+wakes
 	var notifications float64
 	if j.Notifications {
 		// Batches of notifications now bring the input, and the scheduled invocations are idle.
@@ -122,8 +127,9 @@ func (j Job) Lambda() ([]Item, error) {
 	commits := j.Mirror.commits(j.Rate, j.Interval)
 	seconds += j.Mirror.seconds(invocations, commits)
 	folderChecks := invocations
-	if j.Mirror != nil { // it touches only the tables that have changed
+	if j.Mirror != nil || j.Postgres { // views have no folder, and a mirror touches only changed tables
 		folderChecks = 0
+		seconds += invocations * connectTime.Seconds()
 	}
 	requests := busy*(InvocationReads*readRequest+InvocationWrites*writeRequest) +
 		(invocations-busy)*IdleReads*readRequest
@@ -141,12 +147,39 @@ func (j Job) Lambda() ([]Item, error) {
 		{fmt.Sprintf("Lambda: a disk of %.0f MB", j.Disk()), seconds * j.diskSecond()},
 		{"Lambda: invocations and schedule", invocations*lambdaCall + scheduled*bridgeEvent},
 		{"S3: requests for state", requests},
+		{"S3: the lease", leaseWrites(seconds, invocations) * writeRequest},
+		{"S3: the pulse of the views", j.pulses(invocations) * writeRequest},
 		{"S3: compactions", compactions},
 		{"S3: listing the input", pages * writeRequest},
 		{"S3: checking the output folder", folderChecks * (writeRequest + readRequest)},
 		{"EventBridge and SQS: notifications", notifications},
-	}, j.Mirror.items(commits), taskItems, j.sqlOnECS(),
+	}, j.Mirror.items(commits), taskItems, j.sqlOnECS(), j.functionNetwork(fansOut),
 		cloudWatch(functionMetrics, functionAlarms+invocationAlarmMetrics, invocations)), nil
+}
+
+// leaseWrites returns how often some invocations of equal length write the lease.
+func leaseWrites(seconds, invocations float64) float64 {
+	held := min(seconds, month.Seconds()) - invocations*leaseDelay.Seconds()
+	if held <= 0 {
+		return 0
+	}
+	return 2*invocations + held/leaseRenewal.Seconds() // each also takes and releases it
+}
+
+// pulses returns how often some invocations record that the views are current.
+func (j Job) pulses(invocations float64) float64 {
+	if j.Mirror == nil && !j.Postgres {
+		return 0
+	}
+	return invocations
+}
+
+// slotMetrics returns the number of metrics that describe the job's replication slot.
+func (j Job) slotMetrics() float64 {
+	if j.Postgres {
+		return metricsPerSlot
+	}
+	return 0
 }
 
 // tasks returns the cost of two waves of n tasks in each checkpoint. A source task writes a shuffle
@@ -172,25 +205,24 @@ func (j Job) ECS() []Item {
 			coordinators * hours * (coordinatorCPU*fargateCPU + coordinatorGiB*fargateMemory)},
 		{"Fargate Spot: " + english.Plural(int(workers), "worker", ""),
 			workers * hours * (workerCPU*fargateCPU + workerGiB*fargateMemory) * spot},
-		{"Route 53: service discovery", zoneMonth},
-	}
-	if j.PublicIP {
-		items = append(items, Item{"VPC: public IPv4 addresses", (coordinators + workers) * hours * addressHour})
+		discovery(coordinators),
 	}
 	j.Secrets += ecsTokens
 	return j.bill(items, j.clusterRequests(workers), j.sqlOnECS(),
-		cloudWatch(healthMetrics+scalingMetrics, healthMetrics+problemMetrics+2*scalingMetrics,
+		j.Network.ofTasks(coordinators+workers+j.Servers.Count),
+		cloudWatch(healthMetrics+scalingMetrics+j.slotMetrics(), healthMetrics+problemMetrics+2*scalingMetrics,
 			perMonth(reportInterval)))
 }
 
-// Kubernetes returns the cost of the chart's resource requests on EKS, and of the control plane.
+// Kubernetes returns the cost of the chart's resource requests on EKS, of the control plane, and of
+// the network for one node.
 func (j Job) Kubernetes() []Item {
 	hours, workers := month.Hours(), j.workers(workerPods)
 	return j.bill([]Item{
 		{"EKS: the cluster, which other programs may share", hours * clusterHour},
 		{fmt.Sprintf("EC2: %d coordinators and %.0f workers", coordinators, workers),
 			(coordinators*coordinatorPodCPU + workers*workerCPU) * hours * nodeCPU},
-	}, j.clusterRequests(workers), j.Servers.onKubernetes())
+	}, j.clusterRequests(workers), j.Servers.onKubernetes(), j.Network.ofTasks(1))
 }
 
 // events returns the number of events per month.

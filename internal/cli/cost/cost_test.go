@@ -12,16 +12,16 @@ import (
 
 func job(rate float64) Job {
 	j := Default()
-	j.Rate = rate
+	j.Rate, j.Network = rate, Existing
 	return j
 }
 
 // The terms were computed by hand from the prices, in the order of the line items.
 func TestTotals(t *testing.T) {
 	for _, c := range []struct{ rate, lambda, ecs, kubernetes float64 }{
-		{0, 0.35 + 0.05 + 0.05 + 0.22 + 0.24 + 0.72, 14.42 + 8.94 + 0.5 + 0.23 + 1.31 + 3.34 + 0.8, 73 + 58.3 + 0.23 + 1.31},
-		{1000, 0.96 + 0.05 + 1.18 + 0.22 + 0.22 + 0.24 + 0.72,
-			14.42 + 8.94 + 0.5 + 16.00 + 1.31 + 3.34 + 0.8, 73 + 58.3 + 18.63 + 1.31},
+		{0, 0.35 + 0.05 + 0.05 + 0.22 + 0.24 + 0.92, 14.42 + 8.94 + 0.7 + 0.23 + 1.31 + 3.34 + 0.8, 73 + 58.3 + 0.23 + 1.31},
+		{1000, 0.96 + 0.05 + 1.18 + 0.22 + 0.22 + 0.24 + 0.92,
+			14.42 + 8.94 + 0.7 + 16.00 + 1.31 + 3.34 + 0.8, 73 + 58.3 + 18.63 + 1.31},
 	} {
 		lambda, err := job(c.rate).Lambda()
 		if err != nil {
@@ -49,7 +49,7 @@ func TestTooMuchForLambda(t *testing.T) {
 func TestFanOut(t *testing.T) {
 	j := job(1_000_000)
 	items, err := j.Lambda()
-	want := 60.53 + 0.05 + 0.02 + 0.22 + 0.24 + 639.96 + 30.09 + 9.20 + 0.72
+	want := 60.53 + 0.05 + 0.05 + 8.06 + 0.22 + 0.24 + 639.96 + 30.09 + 9.20 + 0.92
 	if err != nil || math.Abs(Total(items)-want) > 0.05 {
 		t.Errorf("with tasks, the job costs %v, %v, want %.2f", items, err, want)
 	}
@@ -69,13 +69,14 @@ func TestDocumentedTotals(t *testing.T) {
 		{"1,000, with a million old files", 1000, 1e6},
 	} {
 		j := job(c.rate)
-		j.Files = c.files
+		j.Files, j.Network = c.files, Public
 		example := j
-		example.Notifications, example.PublicIP = true, true
+		example.Notifications = true
 		polling, _ := j.Lambda() // an error would show as $0
 		notified, _ := example.Lambda()
+		container, _ := j.Container()
 		row := fmt.Sprintf("| %s | $%.2f | $%.2f | $%.0f | $%.0f | $%.0f |", c.label,
-			Total(polling), Total(notified), Total(j.ECS()), Total(example.ECS()), Total(j.Kubernetes()))
+			Total(polling), Total(notified), Total(container), Total(j.ECS()), Total(j.Kubernetes()))
 		if !strings.Contains(doc, row) {
 			t.Errorf("docs/operate/cost.md lacks the row\n%s", row)
 		}
@@ -116,5 +117,37 @@ func TestAnIdleFunctionCostsLessThanADollar(t *testing.T) {
 	j.Interval = 15 * time.Minute
 	if items, err := j.Lambda(); err != nil || Total(items) > 1 {
 		t.Errorf("the bill is %v, %v", items, err)
+	}
+}
+
+// liveViews returns the README's scenario.
+func liveViews(network Network) Job {
+	j := job(10)
+	j.Postgres, j.Files, j.Secrets, j.Network = true, 0, 1, network
+	j.Servers = Servers{Count: 1, Queries: 0.1, Fresh: true}
+	return j
+}
+
+func TestBillOfLiveViews(t *testing.T) {
+	items, err := liveViews(Public).Container()
+	if err != nil || Total(items) > 25 {
+		t.Fatalf("the bill is %v, %v, want at most $25", items, err)
+	}
+	if price := fmt.Sprintf("$%.0f a month", Total(items)); !strings.Contains(source(t, "README.md"), price) {
+		t.Errorf("README.md lacks the price %s", price)
+	}
+	rows := []string{fmt.Sprintf("| **in all** | **$%.2f** |", Total(items))}
+	for _, i := range items {
+		rows = append(rows, fmt.Sprintf("| %s | $%.2f |", i.Name, i.Dollars))
+	}
+	for _, network := range []Network{Existing, Public, Endpoints, NAT} {
+		container, _ := liveViews(network).Container() // an error would show as $0
+		function, _ := liveViews(network).Lambda()
+		rows = append(rows, fmt.Sprintf("| `%s` | $%.0f | $%.0f |", network, Total(container), Total(function)))
+	}
+	for _, row := range rows {
+		if !strings.Contains(source(t, "docs/operate/cost.md"), row) {
+			t.Errorf("docs/operate/cost.md lacks the row\n%s", row)
+		}
 	}
 }

@@ -63,7 +63,7 @@ func (m *Mirror) seconds(invocations, commits float64) float64 {
 	if m == nil {
 		return 0
 	}
-	return invocations*(connectTime.Seconds()+m.Tables*tableTime.Seconds()) +
+	return invocations*m.Tables*tableTime.Seconds() +
 		commits*commitTime.Seconds()/min(parallelCommits, max(1, m.busy()))
 }
 

@@ -18,6 +18,11 @@ const (
 	serverPodCPU  = 0.5
 	serverSecrets = 3 // the passwords, the certificate and its key
 
+	containerCPU        = 0.25
+	containerGiB        = 1.0
+	containerCheckpoint = 10 * time.Second
+	containerSecrets    = ecsTokens + 1 // and the password
+
 	coordinators      = 2
 	minWorkers        = 1
 	workerPods        = 2 // the chart does not autoscale by default
@@ -30,9 +35,10 @@ const (
 	reportInterval    = 30 * time.Second
 
 	functionMetrics        = 1 // Failed; a function reports StalledSeconds only while it is stalled
-	functionAlarms         = 2 // for these two
+	functionAlarms         = 4 // for these two, and two for a slot, whose metrics have no data while it is small
 	healthMetrics          = 6 // of a coordinator; each has an alarm
 	problemMetrics         = 4 // these have an alarm too, but no data in a healthy job without a slot
+	metricsPerSlot         = 2 // of those
 	scalingMetrics         = 1 // target tracking creates two alarms for it
 	invocationAlarmMetrics = 2
 )
@@ -47,6 +53,7 @@ func Default() Job {
 		Files:      1000,
 		NewFiles:   60,
 		Watch:      10 * time.Second,
+		Network:    Public,
 		Relist:     time.Hour,
 	}
 }

@@ -78,13 +78,16 @@ func TestModulesMatch(t *testing.T) {
 		{lambdaModule, variable("batch_window"), batchWindow.Seconds()},
 		{ecsModule, variable("architecture"), "arm64"},
 		{ecsModule, variable("spot"), true},
-		{ecsModule, variable("public_ip"), d.PublicIP},
 		{ecsModule, variable("coordinators"), coordinators},
 		{ecsModule, `coordinator = { cpu = (\d+)`, coordinatorCPU * 1024},
 		{ecsModule, `coordinator = { cpu = \d+ memory = (\d+)`, coordinatorGiB * 1024},
 		{ecsModule, ` min = optional\(number, (\d+)`, minWorkers},
-		{ecsModule, ` cpu = optional\(number, (\d+)`, workerCPU * 1024},
-		{ecsModule, ` memory = optional\(number, (\d+)`, workerGiB * 1024},
+		{ecsModule, `variable "workers" .*? cpu = optional\(number, (\d+)`, workerCPU * 1024},
+		{ecsModule, `variable "container" .*? cpu = optional\(number, (\d+)`, containerCPU * 1024},
+		{ecsModule, `variable "container" .*? memory = optional\(number, (\d+)`, containerGiB * 1024},
+		{ecsModule, `SABOT_CHECKPOINT = "(\w+)`, containerCheckpoint},
+		{"internal/node/admission.go", `leaseDelay = (\d+) \* time.Second`, leaseDelay.Seconds()},
+		{ecsModule, `variable "workers" .*? memory = optional\(number, (\d+)`, workerGiB * 1024},
 		{chartValues, ` coordinators: .*? replicas: (\d+)`, coordinators},
 		{chartValues, ` coordinators: .*?cpu: (\d+)m`, coordinatorPodCPU * 1000},
 		{chartValues, ` workers: #.*? replicas: (\d+)`, workerPods},
@@ -120,7 +123,7 @@ func TestCountsMatch(t *testing.T) {
 		{lambdaModule, `optional\(number, [1-9]`, functionAlarms},
 		{ecsModule, `customized_metric_specification`, scalingMetrics},
 		{ecsModule, `= "SABOT_\w*TOKEN"`, ecsTokens},
-		// Nothing overrides the checkpoint interval, or enables Container Insights.
+		// Only the single container overrides the checkpoint interval, and nothing enables Container Insights.
 		{"terraform/[me]*/*/main.tf", `SABOT_CHECKPOINT|--checkpoint|checkpoint =|containerInsights`, 0},
 		{"deploy/helm/sabot/templates/*", `SABOT_CHECKPOINT|--checkpoint|"checkpoint"`, 0},
 	} {
@@ -131,16 +134,16 @@ func TestCountsMatch(t *testing.T) {
 }
 
 func TestEveryResourceIsPricedOrFree(t *testing.T) {
-	// The third alarm is for single sinks, and exists only for those that the user lists.
+	// Two of the alarms exist only for the sinks and the RDS instances that the user lists.
 	priced := strings.Fields(`appautoscaling_policy cloudwatch_event_rule cloudwatch_log_group cloudwatch_log_group
 		cloudwatch_log_group cloudwatch_metric_alarm cloudwatch_metric_alarm cloudwatch_metric_alarm ecs_service ecs_service
-		lambda_event_source_mapping lambda_function lambda_function
+		cloudwatch_metric_alarm lambda_event_source_mapping lambda_function lambda_function
 		scheduler_schedule secretsmanager_secret service_discovery_private_dns_namespace sqs_queue`)
 	// These are from the module ecs-sql.
 	priced = append(priced, "cloudwatch_log_group", "ecs_service", "service_discovery_private_dns_namespace")
 	slices.Sort(priced)
 	free := regexp.MustCompile(`^(iam_|s3_bucket|s3_object|ecs_cluster|ecs_task_definition|eks_pod_identity|` +
-		`service_discovery_service)|security_group|(_target|_version|_invoke_config|_queue_policy|_alias)$`)
+		`lambda_invocation|service_discovery_service)|security_group|(_target|_version|_invoke_config|_queue_policy|_alias)$`)
 	var got []string
 	for _, m := range regexp.MustCompile(`resource "aws_(\w+)"`).FindAllStringSubmatch(source(t, allTerraform), -1) {
 		if !free.MatchString(m[1]) {

@@ -11,19 +11,22 @@ const (
 
 // Prices that have not been checked against the price lists.
 const (
-	spot         = 0.31         // Fargate Spot, as a fraction of the on-demand price
-	diskGBSecond = 0.0000000309 // Lambda's ephemeral storage beyond 512 MB
-	lambdaCall   = 0.20 / 1e6
-	bridgeEvent  = 1.00 / 1e6 // a scheduled invocation or an S3 event
-	queueRequest = 0.40 / 1e6
-	nodeCPU      = 0.0363 // per vCPU-hour with 2 GB on c7g
-	clusterHour  = 0.10   // EKS control plane
-	addressHour  = 0.005  // public IPv4 address
-	zoneMonth    = 0.50
-	storageGB    = 0.023 // S3 Standard, per month
-	metricMonth  = 0.30
-	alarmMonth   = 0.10 // per metric that an alarm reads
-	logGB        = 0.50 // ingestion; two weeks of storage add less than 3%
-	secretMonth  = 0.40
-	keyMonth     = 1.00 // with S3 Bucket Keys, the requests are negligible
+	spot              = 0.31         // Fargate Spot, as a fraction of the on-demand price
+	diskGBSecond      = 0.0000000309 // Lambda's ephemeral storage beyond 512 MB
+	lambdaCall        = 0.20 / 1e6
+	bridgeEvent       = 1.00 / 1e6 // a scheduled invocation or an S3 event
+	queueRequest      = 0.40 / 1e6
+	nodeCPU           = 0.0363 // per vCPU-hour with 2 GB on c7g
+	clusterHour       = 0.10   // EKS control plane
+	addressHour       = 0.005  // public IPv4 address
+	natHour           = 0.045
+	endpointHour      = 0.01 // an interface endpoint, per zone
+	registrationMonth = 0.10 // a task in Cloud Map
+	zoneMonth         = 0.50
+	storageGB         = 0.023 // S3 Standard, per month
+	metricMonth       = 0.30
+	alarmMonth        = 0.10 // per metric that an alarm reads
+	logGB             = 0.50 // ingestion; two weeks of storage add less than 3%
+	secretMonth       = 0.40
+	keyMonth          = 1.00 // with S3 Bucket Keys, the requests are negligible
 )

@@ -15,6 +15,15 @@ type Servers struct {
 	Count      float64
 	Queries    float64 // per second, of all servers
 	Subscribed bool    // whether each server always has a subscriber of the job
+	Fresh      bool    // whether each query asks the job for a checkpoint
+}
+
+// refreshes returns the number of fresh reads per month.
+func (s Servers) refreshes() float64 {
+	if s.Fresh {
+		return s.Queries * month.Seconds()
+	}
+	return 0
 }
 
 // sqlOnECS returns the cost of terraform/modules/ecs-sql, which also serves jobs on Lambda.
@@ -24,12 +33,9 @@ func (j Job) sqlOnECS() []Item {
 		return nil
 	}
 	hour := serverCPU*fargateCPU + serverGiB*fargateMemory
-	if j.PublicIP {
-		hour += addressHour
-	}
 	return []Item{
 		{"Fargate: " + s.name(), s.Count * hour * month.Hours()},
-		{"Route 53 and Secrets Manager: SQL server", zoneMonth + serverSecrets*secretMonth},
+		{"Route 53 and Secrets Manager: SQL server", discovery(s.Count).Dollars + serverSecrets*secretMonth},
 		s.requests(),
 	}
 }
