@@ -10,7 +10,11 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/connectors/all"
+	"github.com/sabot-stream/sabot/internal/base/clock"
+	"github.com/sabot-stream/sabot/internal/startup/teardown"
+	"github.com/sabot-stream/sabot/internal/testutil/fault"
 	"github.com/sabot-stream/sabot/internal/testutil/servertest"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	jobrun "github.com/sabot-stream/sabot/run"
@@ -25,6 +29,9 @@ func TestRemoval(t *testing.T) {
 		"a function without its state":    removeFunctionWithoutState,
 		"a deleted bucket":                removeOrphans,
 		"a moved bucket":                  keepSlotOfMovedJob,
+		"a successor of a moved job":      keepSlotOfPredecessor,
+		"a pending removal and a restore": refuseRestoreBeforeRemoval,
+		"a removal during a rehearsal":    removeDuringRehearsal,
 		"a publication of another user":   keepForeignPublication,
 	} {
 		t.Run(name, func(t *testing.T) { test(newProject(t, server)) })
@@ -142,11 +149,17 @@ func removeFunction(p project) {
 	p.inBackground("rm j --yes").says("Waiting for the job").stop()
 	p.invoke(jobrun.InvocationRemoved)
 	p.expect("repair j --claim", 2, "the job is being removed")
+	p.expect("repair j --cancel", 2, "Complete that with sabot rm")
 	p.expect("rm j --yes", 0, "Deleted: replication slot sabot_j_", "run: sabot repair j --cancel")
 	p.invoke(jobrun.InvocationRemoved)
 	p.script("a mistake")
 	p.invoke("")
 	p.expect("rm j --yes", 0, "Removed job")
+	p.put(".sabot/"+checkpoint.NewPaths("j").Pack(1, 1, "a"), "") // a late write of a fenced process
+	p.script(mirrorOnDemand)
+	p.Setenv("PG", p.db.URL)
+	p.expect("rm j --yes", 0, "Removed job")
+	p.script("a mistake")
 	p.wantObjects()
 
 	p.invoke("")
@@ -221,6 +234,58 @@ func keepSlotOfMovedJob(p project) {
 	})
 	p.expect("rm j --claim --yes", 0, "which a running job uses")
 	p.wantObjects("publication", "slot")
+}
+
+// Both jobs have the same default names, but the second has never read the database.
+func keepSlotOfPredecessor(p project) {
+	p.script(captured(", create = true"), countOrders)
+	p.turn("")
+	p.moveBucket()
+	p.script(folder, countSales)
+	p.turn("")
+	p.script(captured(", create = true"), countOrders)
+	p.expect("rm j --yes", 0, "which another job may use")
+	p.wantObjects("publication", "slot")
+}
+
+func refuseRestoreBeforeRemoval(p project) {
+	p.script(captured(", create = true"), countOrders)
+	p.turn("")
+	p.expect("savepoint create j before", 0)
+	p.Setenv("PG", unreachableURL)
+	p.inBackground("rm j --yes --deployed=yes").says("Waiting for the job").stop()
+	p.expect("savepoint restore j before", 1, "or to be removed")
+}
+
+func removeDuringRehearsal(p project) {
+	p.script(folder, countSales)
+	p.turn("")
+	bucket, err := openBucket(p.Context(), ".sabot")
+	if err != nil {
+		p.Fatal(err)
+	}
+	defer bucket.Close()
+	store := &checkpoint.Store{Bucket: bucket, Paths: checkpoint.NewPaths("j"), Clock: clock.Real()}
+	head, err := store.ReadHead(p.Context())
+	if err != nil {
+		p.Fatal(err)
+	}
+	mark := sync.OnceValue(func() error {
+		_, err := teardown.Job{Store: store}.Mark(p.Context(), head)
+		return err
+	})
+	marking := fault.Wrap(bucket, func(call fault.Call) fault.Fault {
+		if call.Key == store.Paths.OwnerRequests() { // The rehearsal has read the manifest.
+			return fault.Fault{Before: mark()}
+		}
+		return fault.Fault{}
+	})
+	p.script(folder, "create materialized view w as select missing from sales;")
+	job := sqljob.Load("j.sql", nil, nil, all.Connectors()...)
+	_, err = jobrun.Run(p.Context(), job, jobrun.Options{Store: marking, TakeOver: true, UntilIdle: true})
+	if err == nil || !strings.Contains(err.Error(), "is being removed") {
+		p.Fatalf("the process ends with %v, and does not notice the removal", err)
+	}
 }
 
 func keepForeignPublication(p project) {

@@ -71,6 +71,12 @@ func (h *host) isReadmitted(ctx context.Context) bool {
 	return err == nil && !teardown.IsRemoved(log, manifest)
 }
 
+// hasRemovalBegun reports whether a job that had a manifest is known to be marked or deleted.
+func (h *host) hasRemovalBegun(ctx context.Context) bool {
+	manifest, _, err := h.store.ReadBare(ctx)
+	return errors.Is(err, objstore.ErrNotFound) || manifest.GetInstance().GetRemoving()
+}
+
 // hasPendingRemoval reports whether the owner is known to be waiting for the job's removal.
 func (h *host) hasPendingRemoval(ctx context.Context) bool {
 	log, _ := request.Owner.Read(ctx, h.store)

@@ -79,6 +79,9 @@ func (s *starter) rehearse(ctx context.Context) error {
 		return nil // the repair may be what lets this version resume
 	}
 	d, err := startup.Rehearse(ctx, s.env, startup.Intent{Flags: s.flags, Action: s.next.Own}, old)
+	if err != nil && s.host.hasRemovalBegun(ctx) {
+		return nil // the rehearsal may have missed a slot or an object that has just been deleted
+	}
 	_, refused := errors.AsType[*startup.ResumeError](err)
 	if !refused && base.KindOf(err) == base.Invalid && !errors.Is(err, connectors.ErrNoInput) && ctx.Err() == nil {
 		return err // as for a script that does not compile

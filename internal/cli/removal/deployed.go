@@ -50,7 +50,8 @@ func (c Command) showsDeployment(ctx context.Context) (bool, error) {
 		return false, err
 	}
 	manifest := head.Manifest
-	hasBegun := manifest == nil || manifest.Instance.GetRemoving()
+	// A fenced process may have written an object after the removal, so that CURRENT seems lost.
+	hasBegun := manifest == nil || head.Lost != nil || manifest.Instance.GetRemoving()
 	if len(teardown.Pending(log, manifest)) > 0 || (hasBegun && request.HasRemoval(log)) {
 		return true, nil // An earlier command has found a deployment.
 	}
@@ -159,7 +160,7 @@ func (c Command) await(ctx context.Context, r request.Request) (*pb.Outcome, err
 	if outcome != nil {
 		return outcome, nil
 	}
-	if err := c.standIn(ctx, r, false); errors.Is(err, teardown.ErrUnclaimed) {
+	if err := c.standIn(ctx, false); errors.Is(err, teardown.ErrUnclaimed) {
 		return nil, err
 	} else if err != nil && c.outcomeOf(ctx, r) == nil {
 		fmt.Fprintf(c.User.Out, "Waiting for the job to read the request, because it cannot be woken: %v\n", silence)
@@ -171,7 +172,7 @@ func (c Command) await(ctx context.Context, r request.Request) (*pb.Outcome, err
 		}
 		_ = clock.Sleep(ctx, outcomePoll) // the loop notices a cancellation
 	}
-	err := c.standIn(ctx, r, true)
+	err := c.standIn(ctx, true)
 	if outcome := c.outcomeOf(ctx, r); outcome != nil {
 		return outcome, nil
 	}
@@ -188,7 +189,7 @@ func (c Command) outcomeOf(ctx context.Context, r request.Request) *pb.Outcome {
 
 // standIn carries out a pending request in this process. Unless this is the last resort, it does so
 // only if the job could not remove more.
-func (c Command) standIn(ctx context.Context, r request.Request, isLastResort bool) error {
+func (c Command) standIn(ctx context.Context, isLastResort bool) error {
 	head, log, err := c.readRequests(ctx)
 	if err != nil {
 		return err
@@ -198,7 +199,7 @@ func (c Command) standIn(ctx context.Context, r request.Request, isLastResort bo
 		return errors.New("the request has been withdrawn or settled")
 	}
 	// The survey may wait for timeouts, during which a lease would keep the job itself out.
-	found, err := c.SurveyFor(ctx, r, head.Manifest)
+	found, err := c.SurveyFor(ctx, pending, head.Manifest)
 	if err != nil {
 		return err
 	}

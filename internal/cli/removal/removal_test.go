@@ -127,6 +127,18 @@ func TestRefusedRequestChangesNothing(t *testing.T) {
 	}
 }
 
+func TestCommandFollowsTheLatestRequest(t *testing.T) {
+	var s slot
+	first := storeJob(t, &s)
+	second := first
+	second.Forget = []string{"s"}
+	requestRemoval(t, first, "0000abcd")
+	requestRemoval(t, second, "0000abcd")
+	if err := first.standIn(t.Context(), true); err != nil || s.isRemoved {
+		t.Errorf("got %v, and the resource is removed: %t", err, s.isRemoved)
+	}
+}
+
 func TestClientsCannotRequestARemoval(t *testing.T) {
 	if request.Clients.Check(request.Request{Action: Command{}.action()}) == nil {
 		t.Error("the log of clients may carry a removal")

@@ -134,14 +134,10 @@ type ReadManifest func(context.Context) (*pb.Manifest, error)
 // If it fails for any reason but ErrFull, the request may take effect all the same.
 func (l Log) Submit(ctx context.Context, store *checkpoint.Store, newest ReadManifest, r Request) (Request, error) {
 	r.ID = rand.Text()
-	unlessRemoving := func(ctx context.Context) (*pb.Manifest, error) {
-		manifest, err := newest(ctx)
-		if manifest.GetInstance().GetRemoving() && !r.Remove { // The write would drop the settled removal.
-			return nil, base.WithKind(base.Invalid, errors.New("the job is being removed"))
-		}
-		return manifest, err
+	if !r.Remove {
+		newest = unlessRemoving(newest)
 	}
-	err := l.update(ctx, store, unlessRemoving, func(tail []Request, manifest *pb.Manifest) []Request {
+	err := l.update(ctx, store, newest, func(tail []Request, manifest *pb.Manifest) []Request {
 		if contains(tail, r.ID) || l.OutcomeOf(manifest, r.ID) != nil {
 			return nil // Only the response to the previous write was lost.
 		}
@@ -154,12 +150,24 @@ func (l Log) Submit(ctx context.Context, store *checkpoint.Store, newest ReadMan
 // Withdraw empties the pending requests. They keep their numbers, because a start may have read
 // them already. Such a start still carries them out.
 func (l Log) Withdraw(ctx context.Context, store *checkpoint.Store, newest ReadManifest) error {
-	return l.update(ctx, store, newest, func(tail []Request, _ *pb.Manifest) []Request {
+	return l.update(ctx, store, unlessRemoving(newest), func(tail []Request, _ *pb.Manifest) []Request {
 		for i, r := range tail {
 			tail[i] = Request{Number: r.Number, ID: r.ID}
 		}
 		return tail
 	})
+}
+
+// unlessRemoving fails once the job's removal has begun. A write to the log could then drop the
+// removal, which must stay as a tombstone.
+func unlessRemoving(newest ReadManifest) ReadManifest {
+	return func(ctx context.Context) (*pb.Manifest, error) {
+		manifest, err := newest(ctx)
+		if manifest.GetInstance().GetRemoving() {
+			return nil, base.WithKind(base.Invalid, errors.New("the job is being removed. Complete that with sabot rm"))
+		}
+		return manifest, err
+	}
 }
 
 // update replaces the log with the result of change, unless that is nil.

@@ -184,9 +184,9 @@ func checkNoStartOver(ctx context.Context, s checkpoint.Store, manifest *pb.Mani
 		return err
 	}
 	for _, r := range request.Owner.Pending(all, manifest) {
-		if r.StartOver && r.Run == manifest.Run {
-			return base.WithKind(base.Invalid, fmt.Errorf("job %s has a pending request to start over, which would "+
-				"discard the restored state: withdraw it first with sabot repair %[1]s --cancel", manifest.Job))
+		if (r.StartOver || r.Remove) && r.Run == manifest.Run {
+			return base.WithKind(base.Invalid, fmt.Errorf("job %s has a pending request to start over or to be removed, "+
+				"which would discard the restored state: withdraw it first with sabot repair %[1]s --cancel", manifest.Job))
 		}
 	}
 	return nil

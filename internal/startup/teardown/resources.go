@@ -77,15 +77,18 @@ func (s *survey) mayExist(ctx context.Context, r *pb.Resource, admin connectors.
 
 // addUnrecorded looks for resources that the program names, but the manifest does not list. Either
 // the bucket has lost the job, or the user has prepared them for a mirror that reads no table yet.
+// They may also belong to an earlier job that has been moved away from this bucket.
 func (s *survey) addUnrecorded(ctx context.Context, needs []ownership.Need) error {
 	isLost := s.manifest.GetInstance().GetId() == ""
-	var unclaimed []string
-	hasLiveOwner := false
+	var candidates []ownership.Need
+	var hasOwner, hasLiveOwner bool
 	for _, n := range ownership.Compare(s.manifest.GetInstance().GetResources(), needs).Added {
 		r := n.Record()
 		var existing map[string]bool
 		err := s.ask(r, func() (err error) {
-			existing, err = listResources(ctx, n)
+			if existing, err = listResources(ctx, n); err == nil && !hasOwner && !n.Borrowed {
+				hasOwner, err = n.Admin.IsTaken(ctx, n.Resource)
+			}
 			return err
 		})
 		if err != nil { // This must not prevent the removal of a job that has never reached its database.
@@ -96,22 +99,28 @@ func (s *survey) addUnrecorded(ctx context.Context, needs []ownership.Need) erro
 		switch isInUse, exists := existing[r.Name]; {
 		case !exists:
 		case isInUse:
-			hasLiveOwner = hasLiveOwner || !n.Named
+			hasLiveOwner = true
 			s.found.Kept = append(s.found.Kept, checkpoint.DescribeResource(r)+", which a running job uses")
 		case n.Borrowed, n.Named, slices.Contains(s.Forget, r.Name):
 			s.found.keep(r, "")
-		case isLost && !s.Claim:
-			unclaimed = append(unclaimed, fmt.Sprintf("%s (%s)", checkpoint.DescribeResource(r), r.Removal))
 		default:
-			s.found.addResource(r, n.Admin)
+			candidates = append(candidates, n)
 		}
 		if isLost {
 			s.keepOtherCopies(n, existing)
 		}
 	}
-	if hasLiveOwner && isLost {
-		s.found.items = nil // The job that reads the slot needs its publications too.
-		return nil
+	var unclaimed []string
+	for _, n := range candidates {
+		r := n.Record()
+		switch {
+		case hasLiveOwner, hasOwner && !isLost: // The owner of a slot needs its publications too.
+			s.found.keep(r, ", which another job may use")
+		case isLost && !s.Claim:
+			unclaimed = append(unclaimed, fmt.Sprintf("%s (%s)", checkpoint.DescribeResource(r), r.Removal))
+		default:
+			s.found.addResource(r, n.Admin)
+		}
 	}
 	if len(unclaimed) > 0 {
 		return invalid("bucket %s has no record of these objects of job %q:\n  %s\nThey have not been deleted; %w",

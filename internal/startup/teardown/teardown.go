@@ -58,8 +58,7 @@ func (j Job) Serve(ctx context.Context, log []request.Request) (hasRefused bool,
 	if len(pending) == 0 {
 		return false, nil
 	}
-	latest := pending[len(pending)-1] // the user may have repeated the command with other flags
-	found, err := j.SurveyFor(ctx, latest, head.Manifest)
+	found, err := j.SurveyFor(ctx, pending, head.Manifest)
 	if err != nil {
 		return true, j.refuse(ctx, head, pending, err)
 	}
@@ -70,8 +69,10 @@ func (j Job) Serve(ctx context.Context, log []request.Request) (hasRefused bool,
 	return false, ErrRemoved
 }
 
-// SurveyFor is like Survey, but also checks that the consent of a request still applies.
-func (j Job) SurveyFor(ctx context.Context, r request.Request, manifest *pb.Manifest) (*Inventory, error) {
+// SurveyFor is like Survey, but takes the action from pending removals, of which there must be at
+// least one. It checks that their consent still applies.
+func (j Job) SurveyFor(ctx context.Context, pending []request.Request, manifest *pb.Manifest) (*Inventory, error) {
+	r := pending[len(pending)-1] // the user may have repeated the command with other flags
 	if r.Run != manifest.Run {
 		return nil, invalid("the job has started over since its removal was requested")
 	}
