@@ -27,8 +27,14 @@ func TestDestroyWaitsForTheRemoval(t *testing.T) {
 			job      = "j"
 			protects = [terraform_data.function.id]
 		}`)
-	w.apply("root")
+	w.apply("root", "-target=terraform_data.function") // like an apply that fails after the job has started
 	out, err := w.run("root", "destroy", "-auto-approve")
+	if err == nil || !strings.Contains(out, "sabot rm j") {
+		t.Fatalf("destroy must refuse after a partial apply, but returns %v:\n%s", err, out)
+	}
+
+	w.apply("root")
+	out, err = w.run("root", "destroy", "-auto-approve")
 	if err == nil || !strings.Contains(out, "sabot rm j --bucket s3://state/jobs") || strings.Contains(out, "Destruction complete") {
 		t.Fatalf("destroy must refuse before it deletes anything, but returns %v:\n%s", err, out)
 	}
