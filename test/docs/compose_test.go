@@ -85,6 +85,7 @@ func composeUp(t *testing.T) *compose {
 	password := c.file.Services["postgres"].Environment["POSTGRES_PASSWORD"]
 	c.local = map[string]string{"/etc/sabot": folder, "/data": t.TempDir(), "minio:9000": minio, "0.0.0.0:9000": minio}
 	c.local["postgres://postgres:"+password+"@postgres:5432/postgres"] = c.db.URL
+	c.file.Services["minio"].Environment["MINIO_CI_CD"] = "1" // keeps it from preallocating large buffers
 	c.start("minio", miniotest.Binary())
 	c.run(c.command("bucket", c.sabot, c.file.Services["bucket"].Command...))
 	return c
@@ -145,7 +146,9 @@ func (c *compose) startSabot() container {
 		response, err := http.Get("http://" + k.page + "/readyz")
 		return err == nil && response.Body.Close() == nil && response.StatusCode == http.StatusOK
 	})
-	c.run(c.command("sabot", c.sabot, c.file.Services["sabot"].Healthcheck.Test[2:]...))
+	tier.Wait(c.t, "the health check", func() bool {
+		return c.command("sabot", c.sabot, c.file.Services["sabot"].Healthcheck.Test[2:]...).Run() == nil
+	})
 	return k
 }
 
