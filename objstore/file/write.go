@@ -95,6 +95,9 @@ func (b *Bucket) PutPiecesIf(
 // temp writes body to a synced temporary file and returns its path. It avoids os.CreateTemp, whose
 // mode 0600 would survive the rename and ignore the umask.
 func (b *Bucket) temp(body objstore.Pieces) (string, error) {
+	if b.opt.ReadOnly { // Open has not created the folder, and a copy of a bucket may lack it.
+		_ = os.Mkdir(filepath.Join(b.dir, tmpDir), folderMode) // the next call reports any problem
+	}
 	name := fmt.Sprintf("%d-%s", os.Getpid(), b.opt.Clock.Random(8))
 	f, err := os.OpenFile(filepath.Join(b.dir, tmpDir, name), os.O_WRONLY|os.O_CREATE|os.O_EXCL, fileMode)
 	if err != nil {
