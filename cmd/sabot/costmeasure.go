@@ -29,6 +29,7 @@ func (c costCmd) observe(ctx context.Context, job *cost.Job) (string, error) {
 	} else if err != nil {
 		return "", err
 	}
+	job.Postgres = job.Postgres || cost.HasSlot(manifest)
 	state := cost.StateOf(manifest)
 	if c.StateSize == "" {
 		job.State.Bytes = state.Bytes

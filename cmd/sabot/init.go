@@ -163,12 +163,12 @@ func printSurvey(w io.Writer, s *survey.Survey, hasLake bool) {
 		setAside = append(setAside, x.Table+": "+x.Problem)
 	}
 	printList(w, "The job excludes these. To read one after all, remove it from exclude in job.sql:", excluded)
-	printList(w, unusable, setAside)
-	printList(w, "The server is not ready for the job:", s.Setup)
 	if len(s.Preparation) > 0 {
 		fmt.Fprintf(w, "\nThe job's user cannot publish the tables. Run this SQL as an administrator. "+
 			"It also serves the deployed job:\n\n    %s;\n", strings.Join(s.Preparation, ";\n    "))
 	}
+	printList(w, unusable, setAside)
+	printList(w, "The server is not ready for the job:", s.Setup)
 }
 
 // printList prints the first items under a heading, or nothing if there are none.

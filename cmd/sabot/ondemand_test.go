@@ -49,11 +49,11 @@ func TestInitPreparesEachCopyOfTheJob(t *testing.T) {
 	t.Setenv("PGURL", url)
 	t.Chdir(t.TempDir())
 	printed := says(t, 0, []string{"init", "--from", url, "shop"}, "Views can read 2 tables")
-	_, preparation, _ := strings.Cut(printed, "cannot publish the tables")
-	db.Exec(regexp.MustCompile(`(?m)^    \w.*;$`).FindAllString(preparation, -1)...)
-	if got := db.Rows("select tablename::text from pg_publication_tables"); len(got) != 2 {
-		t.Errorf("the publication has %q, want neither the table without a key nor the excluded one", got)
+	db.Exec(regexp.MustCompile(`(?m)^ +(create|alter|grant) .*;$`).FindAllString(printed, -1)...)
+	if got := db.Rows("select tablename::text from pg_publication_tables"); len(got) != 3 {
+		t.Errorf("the publication has %q, want all tables but the excluded one", got)
 	}
+	db.Exec("delete from log") // fails if it was published without a replica identity
 
 	script, err := os.ReadFile("shop/job.sql")
 	if err == nil {
@@ -67,6 +67,7 @@ func TestInitPreparesEachCopyOfTheJob(t *testing.T) {
 		says(t, 0, []string{"run", "shop/job.sql", "--until-idle", "--bucket", bucket})
 		says(t, 0, []string{"sql", "--bucket", bucket, "-c", "table shop.v"}, "42")
 	}
+	says(t, 0, []string{"cost", "shop", "--bucket", "deployed", "--event-rate=1", "--on=container"}, "8 custom metrics")
 }
 
 // servedJob is a job that sabot run serves, with a client.

@@ -19,6 +19,8 @@ type Preparation struct {
 	// Tables has the statements that grant and publish each table, which must follow Create. It omits
 	// the tables that need none, and those that the mirror would set aside anyway.
 	Tables map[connectors.TableName][]string
+	// AfterRepair has the statement that publishes a table once the SQL in its problem has run.
+	AfterRepair map[connectors.TableName]string
 }
 
 // Preparation returns what an administrator must do before a new job can mirror the database, or nil
@@ -48,7 +50,8 @@ func (d Database) Preparation(ctx context.Context, job string) (*Preparation, er
 		return nil, nil
 	}
 
-	p := &Preparation{Publication: d.Publication, Tables: map[connectors.TableName][]string{}}
+	p := &Preparation{Publication: d.Publication, Tables: map[connectors.TableName][]string{},
+		AfterRepair: map[connectors.TableName]string{}}
 	for i, c := range catalogs {
 		if c == nil { // it was dropped after it was listed
 			continue
@@ -56,25 +59,26 @@ func (d Database) Preparation(ctx context.Context, job string) (*Preparation, er
 		if c.Publication.Version == "" {
 			p.Create = common.createPublication(c.Server)
 		}
-		if statements := sources[i].prepareTable(*c, db.Config().User); len(statements) > 0 {
-			p.Tables[names[i]] = statements
-		}
+		p.add(sources[i], *c, db.Config().User)
 	}
 	return p, nil
 }
 
-// prepareTable returns an entry of Preparation.Tables.
-func (s Source) prepareTable(c catalog, user string) (statements []string) {
+// add records the statements for one table.
+func (p *Preparation) add(s Source, c catalog, user string) {
+	var statements []string
 	if !c.Readable {
 		statements, c.Readable = grantSelect(c.table, user), true
-	}
-	if len(s.obstacles(&c, user).problems) > 0 {
-		return nil
 	}
 	if c.Published == nil {
 		statements = append(statements, s.addToPublication(c.table))
 	}
-	return statements
+	switch f := s.obstacles(&c, user); {
+	case len(f.problems) == 0 && len(statements) > 0:
+		p.Tables[s.mirror.Name] = statements
+	case len(f.sql) == len(f.problems) && c.Published == nil:
+		p.AfterRepair[s.mirror.Name] = s.addToPublication(c.table)
+	}
 }
 
 func grantSelect(t *table, user string) []string {

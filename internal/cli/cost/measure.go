@@ -1,6 +1,7 @@
 package cost
 
 import (
+	"slices"
 	"time"
 
 	"github.com/sabot-stream/sabot/checkpoint"
@@ -21,6 +22,12 @@ func StateOf(manifest *pb.Manifest) State {
 		s.RowBytes = s.Bytes / float64(rows)
 	}
 	return s
+}
+
+// HasSlot reports whether a manifest lists a replication slot.
+func HasSlot(manifest *pb.Manifest) bool {
+	isSlot := func(r *pb.Resource) bool { return r.Kind == "replication slot" }
+	return slices.ContainsFunc(manifest.GetInstance().GetResources(), isSlot)
 }
 
 // RateOf returns the events per second in the history of a manifest, and the time that it covers.

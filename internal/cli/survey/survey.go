@@ -101,10 +101,8 @@ func Database(ctx context.Context, url, job, name string) (*Survey, error) {
 	if err != nil {
 		return nil, err
 	}
-	for i, t := range listed {
-		if preparation != nil && preparation.Tables[t.Name] != nil {
-			listed[i].Problem = "" // the survey describes the prepared database
-		}
+	if preparation != nil {
+		assumePrepared(preparation, listed)
 	}
 	s, err := Listing(server, db, listed)
 	if err != nil {
@@ -115,6 +113,17 @@ func Database(ctx context.Context, url, job, name string) (*Survey, error) {
 		s.Publication, s.Preparation = preparation.Publication, statementsFor(preparation, s.Tables)
 	}
 	return s, nil
+}
+
+// assumePrepared changes the problems of tables to those that remain after a preparation.
+func assumePrepared(p *postgres.Preparation, listed []connectors.ListedTable) {
+	for i, t := range listed {
+		if p.Tables[t.Name] != nil {
+			listed[i].Problem = ""
+		} else if statement := p.AfterRepair[t.Name]; statement != "" {
+			listed[i].Problem += statement + ";\n"
+		}
+	}
 }
 
 // statementsFor returns the part of a preparation that some tables need, without repetitions.
