@@ -1,7 +1,9 @@
 package main
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"os"
 	"regexp"
 	"slices"
@@ -11,12 +13,16 @@ import (
 	"testing"
 
 	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors/all"
 	"github.com/sabot-stream/sabot/internal/base/clock"
+	"github.com/sabot-stream/sabot/internal/control/request"
 	"github.com/sabot-stream/sabot/internal/startup/teardown"
+	"github.com/sabot-stream/sabot/internal/testutil/ambush"
 	"github.com/sabot-stream/sabot/internal/testutil/fault"
 	"github.com/sabot-stream/sabot/internal/testutil/servertest"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
+	"github.com/sabot-stream/sabot/objstore/mem"
 	jobrun "github.com/sabot-stream/sabot/run"
 	"github.com/sabot-stream/sabot/sqljob"
 )
@@ -27,6 +33,8 @@ func TestRemoval(t *testing.T) {
 		"a function in a private network": removeFunction,
 		"a container and its standby":     removeContainers,
 		"a function without its state":    removeFunctionWithoutState,
+		"a function before its start":     removeFunctionBeforeItsStart,
+		"a paused invocation":             removePausedInvocation,
 		"a deleted bucket":                removeOrphans,
 		"a moved bucket":                  keepSlotOfMovedJob,
 		"a successor of a moved job":      keepSlotOfPredecessor,
@@ -205,6 +213,43 @@ func removeFunctionWithoutState(p project) {
 	rm.says("Removed job").stop()
 	p.wantObjects()
 	p.wantOnlyTheRequest()
+}
+
+func removeFunctionBeforeItsStart(p project) {
+	p.script(mirrorOnDemand)
+	p.put(".sabot/other", "")
+	p.expect("rm j --yes --deployed=yes", 0, "keeps the job from starting again")
+	p.invoke(jobrun.InvocationRemoved)
+	p.wantObjects()
+}
+
+// A whole removal happens while the first invocation is about to send something to the database.
+func removePausedInvocation(p project) {
+	p.script(mirrorOnDemand)
+	for _, message := range []string{"pg_replication_slots", "create publication"} {
+		bucket := mem.New() // It has no lease, as if that had expired.
+		var removalErr error
+		proxy := ambush.New(p, p.db.URL, message, func() {
+			store := &checkpoint.Store{Bucket: bucket, Paths: checkpoint.NewPaths("j"), Clock: clock.Real()}
+			manifest, _, _ := store.ReadBare(p.Context()) // there is none before the first commit
+			newest := func(context.Context) (*pb.Manifest, error) { return cmp.Or(manifest, &pb.Manifest{}), nil }
+			tombstone := request.Request{Run: manifest.GetRun(), Action: request.Action{Remove: true}}
+			_, err := request.Owner.Submit(p.Context(), store, newest, tombstone)
+			for o := range bucket.List(p.Context(), "") {
+				if o.Key != store.Paths.OwnerRequests() {
+					err = errors.Join(err, bucket.Delete(p.Context(), o.Key))
+				}
+			}
+			removalErr = err
+		})
+		p.Setenv("PG", proxy.URL)
+		res, err := jobrun.Invoke(p.Context(), sqljob.Load("j.sql", nil, nil, all.Connectors()...),
+			jobrun.Options{Store: bucket})
+		if !proxy.IsAnswered() || removalErr != nil || res.End != jobrun.InvocationRemoved {
+			p.Fatalf("paused at %s, the invocation ends with %q, %v and %v", message, res.End, err, removalErr)
+		}
+		p.wantObjects()
+	}
 }
 
 func removeOrphans(p project) {

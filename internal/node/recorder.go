@@ -45,6 +45,9 @@ func (r *recorder) record(ctx context.Context, run func() (Outcome, error)) (Out
 	outcome, err := run()
 	stop()
 	poller.Wait()
+	after, cancel := r.afterRun(ctx)
+	defer cancel()
+	err = r.starter.followRemoval(after, outcome.Manifest, err)
 	if errors.Is(err, ErrAborted) || errors.Is(err, teardown.ErrRemoved) || base.KindOf(err) == base.Fenced {
 		return outcome, err
 	}
@@ -53,8 +56,6 @@ func (r *recorder) record(ctx context.Context, run func() (Outcome, error)) (Out
 		return outcome, err
 	}
 
-	after, cancel := r.afterRun(ctx)
-	defer cancel()
 	var storeErr error
 	if d := h.activity.driver.Load(); d != nil && d.Manifest().GetBuild().GetStarts() > 0 {
 		if err := log.Survive(after, r.ownTerm()); err != nil {

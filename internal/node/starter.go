@@ -167,7 +167,9 @@ func (s *starter) try(ctx context.Context) (start startup.Start, before Outcome,
 		before.StartOverDeletes = startup.StartOverDeletes(ctx, s.env, d.Plan, last)
 		return start, before, err
 	}
-	if err == nil {
+	if err == nil && s.isNew {
+		return start, before, s.recheckRemoval(ctx, start.Manifest)
+	} else if err == nil {
 		return start, before, nil
 	}
 	return start, s.outcome(d.Plan, last), startup.ExplainStartOver(ctx, s.env, d.Plan, last, err)

@@ -69,6 +69,28 @@ func (j Job) Serve(ctx context.Context, log []request.Request) (hasRefused bool,
 	return false, ErrRemoved
 }
 
+// Follow reports whether the run of a manifest is known to have been removed on request. If so, it
+// removes the manifest's resources once more, because the caller may have been paused just before it
+// created them. The error is that of this step.
+func (j Job) Follow(ctx context.Context, last *pb.Manifest) (isRemoved bool, err error) {
+	log, _ := request.Owner.Read(ctx, j.Store) // after an error, no removal is known
+	removals := slices.DeleteFunc(Pending(log, last), func(r request.Request) bool { return r.Run != last.Run })
+	if len(removals) == 0 {
+		return false, nil
+	}
+	manifest, _, err := j.Store.ReadBare(ctx)
+	isKnown := err == nil || errors.Is(err, objstore.ErrNotFound)
+	if !isKnown || !IsRemoved(removals, manifest) {
+		return false, nil
+	}
+	found, err := j.Survey(ctx, request.Action{Remove: true, Forget: removals[len(removals)-1].Forget}, last)
+	if err != nil {
+		return true, err
+	}
+	defer found.Close()
+	return true, found.remove(ctx)
+}
+
 // SurveyFor is like Survey, but takes the action from pending removals, of which there must be at
 // least one. It checks that their consent still applies.
 func (j Job) SurveyFor(ctx context.Context, pending []request.Request, manifest *pb.Manifest) (*Inventory, error) {
