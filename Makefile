@@ -4,12 +4,11 @@ export CGO_ENABLED = 0
 # All targets share these flags, because each variation compiles the dependencies again. They omit debug
 # information, gRPC's xDS support and Lambda's retired go1.x runtime.
 # Arrow's compute kernels are slow to optimize, and are linked only because its Parquet packages import them.
-# With -toolexec, only the compiler and the linker postpone garbage collection.
+# With -toolexec, only the compiler and the linker postpone garbage collection. Tests need no inlining.
 ARROW_KERNELS = github.com/apache/arrow-go/v18/arrow/compute/internal/kernels
 export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath -tags=disable_grpc_modules,lambda.norpc -ldflags=-s \
-	-gcflags=all=-dwarf=false '-gcflags=$(ARROW_KERNELS)=-dwarf=false -N -l' '-toolexec=env GOGC=off GOMEMLIMIT=1500MiB'
-# Packages compile in parallel already.
-export GO19CONCURRENTCOMPILATION = 0
+	-gcflags=all=-dwarf=false '-gcflags=$(ARROW_KERNELS)=-dwarf=false -N -l' '-toolexec=env GOGC=400' \
+	'-gcflags=github.com/sabot-stream/sabot/test/...=-dwarf=false -l'
 
 .PHONY: help goflags install wheel run flights ui routes live lakehouse test test-work test-race flakes
 .PHONY: test-integration test-full test-all race fuzz lint vulncheck fmt build reference docs image release lambda
@@ -19,9 +18,10 @@ export GO19CONCURRENTCOMPILATION = 0
 help: ## list the targets
 	@grep -hE '^[a-z0-9-]+:.*##' $(MAKEFILE_LIST) | sed 's/:.*## /\t/' | expand -t 18
 
-goflags: ## print the compiler flags; to share make's build cache: export CGO_ENABLED=0 GOFLAGS="$(make -s goflags)"
+goflags: ## print make's flags; to share its cache: export CGO_ENABLED=0 GOFLAGS="$(make -s goflags)"
 	@echo "$$GOFLAGS"
 
+# Warns if the build cache is cold.
 ANNOUNCE = GO="$(GO)" .ci/announce
 
 install: ## install the sabot command in Go's bin folder, by default ~/go/bin
@@ -86,7 +86,7 @@ test-race: ## run the unit tests of the most concurrent packages with the race d
 
 LOAD = $(CORES)
 
-flakes: ## repeat the unit tier, shuffled and under load, or a part of it: make flakes ONLY=./objstore/... LOAD=8
+flakes: ## repeat unit tests, shuffled and under load: make flakes ONLY=./objstore/... LOAD=8
 	@packages=$$($(SELECT) unit) && SABOT_TIER=unit GO="$(GO)" .ci/flakes $(LOAD) $(OVERLAP) $(or $(ONLY),$(SLOWEST) $$packages)
 
 test-integration: integration-tools lint ## run lint and the integration tier; installs the servers that it needs
