@@ -20,10 +20,13 @@ var integrationOnly = []string{
 	"internal/base/nosubstrait", "objstore/azure", "objstore/gcs", "run/tracing",
 
 	// Whole jobs of the Go builder, the test tools for users, and queries from outside a job.
-	"internal/testutil/yamljob", "sabottest", "sqljob/jobtest", "internal/sql/server", "test/sql/queries",
+	"sabottest", "sqljob/jobtest", "internal/sql/server", "test/sql/queries",
 
-	// The rules for the repository, which run beside lint.
-	"test/repo",
+	// End-to-end tests of single features. Each package links the whole engine once more.
+	"test/engine/expiring", "test/engine/inputs", "test/engine/planner", "test/sql/clientviews", "test/sql/temporal",
+
+	// The rules for the repository, which run beside lint, and the tests of its own tools.
+	"test/repo", "internal/testutil/...",
 }
 
 // isIntegrationOnly reports whether integrationOnly has a folder, given relative to the module root.
