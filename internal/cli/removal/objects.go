@@ -55,7 +55,8 @@ func (c Command) jobExists(ctx context.Context) (bool, error) {
 		return false, err
 	}
 	paths := c.Store.Paths
-	if slices.ContainsFunc(stored.keys, paths.ProvesJob) {
+	isAboutToStart := c.Deployed == deployedYes && len(stored.keys)+stored.foreign == 0
+	if isAboutToStart || slices.ContainsFunc(stored.keys, paths.ProvesJob) {
 		return true, nil
 	}
 	recognizers := map[string]func(body []byte) bool{

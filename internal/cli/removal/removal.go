@@ -57,7 +57,7 @@ func (c Command) Run(ctx context.Context) error {
 	job := c.Store.Paths.Job()
 	if exists, err := c.jobExists(ctx); err != nil {
 		return err
-	} else if !exists && c.Deployed != deployedYes {
+	} else if !exists {
 		return c.RemoveOrphans(ctx, fmt.Sprintf("Bucket %s has no job %q", c.Home, job))
 	}
 	leader, err := c.leadUnlessDeployed(ctx)

@@ -192,8 +192,8 @@ func TestObjectsOfOthersStay(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	for _, job := range []string{"games", "j", "j"} {
-		c.Store.Paths = checkpoint.NewPaths(job)
+	for _, x := range []struct{ job, deployed string }{{"games", ""}, {"games", deployedYes}, {"j", ""}, {"j", ""}} {
+		c.Store.Paths, c.Deployed = checkpoint.NewPaths(x.job), x.deployed
 		if err := c.Run(t.Context()); err != nil {
 			t.Fatal(err)
 		}

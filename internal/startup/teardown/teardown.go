@@ -73,22 +73,36 @@ func (j Job) Serve(ctx context.Context, log []request.Request) (hasRefused bool,
 // removes the manifest's resources once more, because the caller may have been paused just before it
 // created them. The error is that of this step.
 func (j Job) Follow(ctx context.Context, last *pb.Manifest) (isRemoved bool, err error) {
-	log, _ := request.Owner.Read(ctx, j.Store) // after an error, no removal is known
-	removals := slices.DeleteFunc(Pending(log, last), func(r request.Request) bool { return r.Run != last.Run })
-	if len(removals) == 0 {
+	removal := j.completedRemoval(ctx, last)
+	if removal == nil {
 		return false, nil
 	}
-	manifest, _, err := j.Store.ReadBare(ctx)
-	isKnown := err == nil || errors.Is(err, objstore.ErrNotFound)
-	if !isKnown || !IsRemoved(removals, manifest) {
-		return false, nil
-	}
-	found, err := j.Survey(ctx, request.Action{Remove: true, Forget: removals[len(removals)-1].Forget}, last)
+	found, err := j.Survey(ctx, request.Action{Remove: true, Forget: removal.Forget}, last)
 	if err != nil {
 		return true, err
 	}
 	defer found.Close()
+	// A new job, whose resources have the same names, may have begun during the survey.
+	if j.completedRemoval(ctx, last) == nil {
+		return true, nil
+	}
 	return true, found.remove(ctx)
+}
+
+// completedRemoval returns the request that has removed the run of a manifest. It returns nil if there
+// is none, if a new job has begun, or if the bucket cannot be read.
+func (j Job) completedRemoval(ctx context.Context, last *pb.Manifest) *request.Request {
+	log, _ := request.Owner.Read(ctx, j.Store)
+	removals := slices.DeleteFunc(Pending(log, last), func(r request.Request) bool { return r.Run != last.Run })
+	if len(removals) == 0 {
+		return nil
+	}
+	manifest, _, err := j.Store.ReadBare(ctx)
+	isKnown := err == nil || errors.Is(err, objstore.ErrNotFound)
+	if !isKnown || !IsRemoved(removals, manifest) {
+		return nil
+	}
+	return &removals[len(removals)-1]
 }
 
 // SurveyFor is like Survey, but takes the action from pending removals, of which there must be at
