@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 	"text/tabwriter"
 	"time"
 
@@ -158,8 +159,12 @@ func (c costCmd) Run(ctx context.Context, w io.Writer) error {
 	if job.Mirror, err = c.mirror(ctx); err != nil {
 		return err
 	}
-	if job.Mirror != nil || job.Postgres { // it reads no folder, and the URL of its database is a secret
-		job.Files, job.Notifications, job.Secrets = 0, false, max(1, job.Secrets)
+	job.Postgres = job.Postgres || strings.HasPrefix(c.From, "postgres")
+	if job.Mirror != nil || job.Postgres {
+		job.Secrets = max(1, job.Secrets) // the URL of the database
+		if describesFolder := job.Files != cost.Default().Files || job.Notifications; !describesFolder {
+			job.Files = 0
+		}
 	}
 	all := []estimate{
 		{On: "lambda", DiskMB: job.Disk()},

@@ -39,6 +39,7 @@ func TestCost(t *testing.T) {
 		{"--event-rate 0 --sql-servers 2 --query-rate 1", 0, []string{"2 SQL servers", "requests of the SQL server"}},
 		{"--event-rate 0 --subscribed --on lambda", 0, []string{"1 SQL server"}},
 		{"--event-rate 10 --postgres --network endpoints", 0, []string{"0.25 vCPU", "endpoint for Secrets Manager"}},
+		{"--event-rate 10 --postgres --files 5000", 0, []string{"listing the input"}},
 		{"--event-rate 10M --network nat", 0, []string{"too many for a task", "NAT gateway"}},
 		{"--event-rate 10 --size 20GB", 2, []string{"needs --tables"}},
 		{"--event-rate 1 --list-every 0s", 1, []string{"must be positive"}},
