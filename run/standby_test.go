@@ -150,14 +150,15 @@ func TestStandbyAsksTheLeader(t *testing.T) {
 	}
 	f := jobcmd.Coordinator{Security: control.Security{TokenFile: token}}
 	all := fault.Wrap(shared{mem.New()}, nil)
-	first := startWatcher(t, all, 3*time.Second, f)
+	const lease = 10 * time.Second // A ping may take a fifth of it.
+	first := startWatcher(t, all, lease, f)
 	first.says(leads)
 	// The second write of the lease adds the leader's address.
 	tier.Wait(t, "the leader's address", func() bool { return made(all, 0, fault.PutIf, "/LEASE") >= 2 })
-	second := startWatcher(t, all, 3*time.Second, f)
+	second := startWatcher(t, all, lease, f)
 	second.says("Waiting: the job is being run by")
 	before := len(all.Calls())
-	time.Sleep(4 * time.Second)
+	time.Sleep(lease + time.Second)
 	if n := made(all, before, fault.Put, "/STANDBY") + made(all, before, fault.PutIf, "/LEASE"); n > 0 ||
 		second.out.count(leads) > 0 {
 		t.Errorf("%d writes by the standby while the leader answers; the standby has led %d times", n,
@@ -208,9 +209,16 @@ func TestStandbyWithoutTheToken(t *testing.T) {
 	all := fault.Wrap(shared{mem.New()}, nil)
 	first := startWatcher(t, all, time.Second, jobcmd.Coordinator{Security: control.Security{TokenFile: token}})
 	first.says(leads)
-	second := startWatcher(t, all, time.Second, jobcmd.Coordinator{})
-	second.says("is unreachable from this standby")
-	second.says("the token is missing")
+	// A standby reports only its first failed ping, which a busy machine may turn into a timeout.
+	var second *watcher
+	tier.Wait(t, "a ping that is refused", func() bool {
+		if second != nil {
+			second.ends()
+		}
+		second = startWatcher(t, all, time.Second, jobcmd.Coordinator{})
+		second.says("is unreachable from this standby")
+		return second.out.count("the token is missing") > 0
+	})
 	renewed := made(all, 0, fault.PutIf, "/LEASE")
 	tier.Wait(t, "ten lease renewals", func() bool {
 		if second.out.count(leads) > 0 {

@@ -243,6 +243,7 @@ func deletedBucket(p project) {
 		if advice == "--claim" {
 			p.turn(advice)
 		} else {
+			p.awaitIdleSlots()
 			p.db.Exec(message[strings.Index(message, advice) : strings.Index(message, "')")+2])
 			p.turn("")
 		}
@@ -333,6 +334,7 @@ func editCannotRelease(p project) {
 	p.expect("status j", 1, "no longer uses replication slot "+slot)
 	p.expect("rm j --yes", 2, "cannot reach replication slot "+slot)
 
+	p.awaitIdleSlots()
 	p.db.Exec(removal)
 	p.turn("--forget " + slot)
 	if out := p.turn("") + p.expect("status j", 1); strings.Contains(out, slot) {

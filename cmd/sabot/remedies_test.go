@@ -203,7 +203,7 @@ func (r *remedy) arrange(verb, text string) bool {
 	case "env":
 		r.Setenv(first, os.ExpandEnv(rest))
 	case "pg":
-		r.db.Exec(text)
+		r.execInPostgres(text)
 	case "mysql":
 		r.mysql.Exec(strings.Split(text, "; ")...)
 	case "produce":
@@ -324,7 +324,7 @@ func (r *remedy) followAdvice(verb, text string) bool {
 		r.edit(old, advice)
 	case "follow-pg":
 		for statement := range strings.SplitSeq(r.match(cmp.Or(text, printedSQL)), ";\n") {
-			r.db.Exec(statement)
+			r.execInPostgres(statement)
 		}
 	case "follow-mysql":
 		r.mysql.Exec(strings.Split(r.match(cmp.Or(text, printedSQL)), ";\n")...)
@@ -378,4 +378,12 @@ func (r *remedy) check(verb, text string) bool {
 		r.Fatalf("got the rows %q after this message:\n%s", got, r.message)
 	}
 	return true
+}
+
+// execInPostgres runs a statement. The server refuses to drop a slot until it has noticed the end of the last run.
+func (r *remedy) execInPostgres(statement string) {
+	if strings.Contains(statement, "pg_drop_replication_slot") {
+		r.awaitIdleSlots()
+	}
+	r.db.Exec(statement)
 }

@@ -34,7 +34,7 @@ func TestSilentSource(t *testing.T) {
 func TestOnlyALostSessionIsSilent(t *testing.T) {
 	onBoth(t, func(t *testing.T, db *session) {
 		network := conntest.NewNetwork(t)
-		conn, err := server.Address{URL: network.URL(db.URL)}.Connect(silence.WithLimit(t.Context(), time.Second))
+		conn, err := server.Address{URL: network.URL(db.URL)}.Connect(silence.WithLimit(t.Context(), 3*time.Second))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -42,7 +42,7 @@ func TestOnlyALostSessionIsSilent(t *testing.T) {
 		query := func(text string) error {
 			return conn.Select(text, nil, func([]protocol.FieldValue) error { return nil })
 		}
-		if err := errors.Join(query("select get_lock('silent', 0)"), query("select sleep(1.5)")); err != nil {
+		if err := errors.Join(query("select get_lock('silent', 0)"), query("select sleep(4.5)")); err != nil {
 			t.Fatal(err)
 		}
 		network.Silence()

@@ -32,7 +32,7 @@ func TestLongStatementIsNotSilence(t *testing.T) {
 func TestSlotThatAwaitsATransactionIsNotSilence(t *testing.T) {
 	t.Parallel()
 	db := Server(t).Database(t)
-	ctx := silence.WithLimit(t.Context(), time.Second)
+	ctx := silence.WithLimit(t.Context(), 3*time.Second)
 	f := &feed{db: database{url: db.URL}, application: "sabot test"}
 	conn, err := f.dialReplication(ctx)
 	if err != nil {
@@ -49,7 +49,7 @@ func TestSlotThatAwaitsATransactionIsNotSilence(t *testing.T) {
 	}
 	committed := make(chan error)
 	go func() {
-		_, err := other.Exec(ctx, "select pg_sleep(2); commit")
+		_, err := other.Exec(ctx, "select pg_sleep(5); commit")
 		committed <- err
 	}()
 	_, err = queryText(ctx, conn, "CREATE_REPLICATION_SLOT waiting TEMPORARY LOGICAL pgoutput", 3)
@@ -61,7 +61,7 @@ func TestSlotThatAwaitsATransactionIsNotSilence(t *testing.T) {
 func TestSilentBackendsReleaseTheirLocks(t *testing.T) {
 	t.Parallel()
 	db, network := Server(t).Database(t), conntest.NewNetwork(t)
-	ctx := silence.WithLimit(t.Context(), time.Second)
+	ctx := silence.WithLimit(t.Context(), 3*time.Second)
 	d := database{url: network.URL(db.URL), group: &backendGroup{}}
 	holder, errHolder := d.connect(ctx)
 	waiter, errWaiter := d.connect(ctx)

@@ -18,6 +18,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 	"golang.org/x/sync/errgroup"
@@ -229,6 +230,11 @@ func (c client) copyOut(ctx context.Context, rows, format string) (seconds float
 	before, errBefore := process.CPUTime(c.pid)
 	_, errCopy := c.conn.PgConn().CopyTo(ctx, &size, "copy "+rows+" to stdout (format "+format+")")
 	after, errAfter := process.CPUTime(c.pid)
+	// The kernel charges a running thread only at a tick, or when it leaves the CPU.
+	for before > 0 && after == before && errors.Join(errCopy, errAfter, ctx.Err()) == nil {
+		time.Sleep(time.Millisecond)
+		after, errAfter = process.CPUTime(c.pid)
+	}
 	return after - before, size, errors.Join(errBefore, errCopy, errAfter)
 }
 

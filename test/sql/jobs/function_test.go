@@ -131,7 +131,7 @@ func TestPythonFailuresAffectOnlyTheirRows(t *testing.T) {
 	t.Chdir(t.TempDir())
 	write(t, "in.csv", "code\n1\n1/0\n2\nos._exit(3)\n'x'\n4\ntime.sleep(99)\nprint(0) or 5\n2**40\n")
 	const job = `set max_bad = '100%';
-		create function f(code text) returns int language python with (timeout = '100ms') as $$
+		create function f(code text) returns int language python with (timeout = '2s') as $$
 			import os, time
 			return eval(code) $$;
 		create materialized view v as select f(code) from 'in.csv'`

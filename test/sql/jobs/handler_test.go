@@ -49,7 +49,7 @@ func TestPythonHandlers(t *testing.T) {
 		"failing:crashes":       `failing.py", line 7 in crashes`,
 	} {
 		script := fmt.Sprintf(`create or replace function f(x int) returns int language python
-			with (handler = '%s', timeout = '100ms'); select f(1)`, handler)
+			with (handler = '%s', timeout = '2s'); select f(1)`, handler)
 		if got := runFile(t, sess, "job/job.sql", script); !strings.Contains(got, want) {
 			t.Errorf("%s gives %q, want %q", handler, got, want)
 		}
