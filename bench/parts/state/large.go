@@ -148,7 +148,15 @@ func RunLarge(ctx context.Context, c LargeCase) (r LargeResult, err error) {
 	defer stop()
 	watched := make(chan int64, 1)
 	mark.burst = func() { snapshots.committed(mark.delivered.Load(), c.Burst) }
-	go func() { watched <- await(work, mark.done, c.Keys+c.Rows, stop) }()
+	done := func() int64 {
+		rows := mark.done()
+		// A stop publishes no output that is still open, so we wait for the first one.
+		if first.at.Load() != 0 && committed.at.Load() == 0 {
+			return 0
+		}
+		return rows
+	}
+	go func() { watched <- await(work, done, c.Keys+c.Rows, stop) }()
 	_, err = run.Run(work, c.job(&mark, func() {
 		first.now(func() { r.Reads = Sum{log.reads.Load(), log.readBytes.Load()} })
 	}, func() { committed.now(nil) }),
