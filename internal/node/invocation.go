@@ -58,7 +58,7 @@ func (i Invocation) Run(ctx context.Context) (_ InvocationOutcome, err error) {
 	}
 	defer h.close()
 	defer func() { err = h.afterRemoval(ctx, err, false) }()
-	go func() { stop(h.watchOutages(ctx, nil)) }() // A request of the start may hang too.
+	go func(ctx context.Context) { stop(h.watchOutages(ctx, nil)) }(ctx) // A request of the start may hang too.
 	admission, tenure := admit(ctx, h, i.Lease, stop)
 	defer tenure.release()
 	starter := newStarter(h, i.Coordination, patience{limitFirstResponse: true, limitOutage: true})
