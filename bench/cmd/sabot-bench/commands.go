@@ -305,6 +305,12 @@ func (c freshCmd) Run(ctx context.Context, w io.Writer) error {
 	return freshreads.Bench(ctx, c.Options, w)
 }
 
+type appCmd struct {
+	freshreads.Application `embed:""`
+}
+
+func (c appCmd) Run(ctx context.Context, w io.Writer) error { return c.Bench(ctx, w) }
+
 type tpccCmd struct {
 	tpcc.Options `embed:""`
 }

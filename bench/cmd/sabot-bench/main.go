@@ -25,6 +25,7 @@ type cli struct {
 	DBSP       dbspCmd         `cmd:"" name:"dbsp" help:"Measure views over change events, compared with Feldera's DBSP."`
 	Edits      editsCmd        `cmd:"" help:"Measure adding a view over a stored table, compared with building it from the source."`
 	Fresh      freshCmd        `cmd:"" help:"Measure the time from a commit in PostgreSQL to a fresh answer, for a running job and a function."`
+	App        appCmd          `cmd:"" help:"Measure how much builds, copies and migrations delay the readers of an unrelated view."`
 	Iceberg    icebergCmd      `cmd:"" help:"Measure appends to an Iceberg table, compared with Parquet files, and upserts into a large table."`
 	Invoke     invokeCmd       `cmd:"" help:"Measure the reads of a function that applies a few changes to a large state, on a model of S3."`
 	Kafka      kafkaCmd        `cmd:"" help:"Measure how fast a job reads Kafka topics, compared with the client alone."`

@@ -1,5 +1,6 @@
 // Package freshreads measures the time from a commit in PostgreSQL to an answer that includes it,
-// and the cost of creating a client view.
+// and the cost of creating a client view. Application measures that time during edits and
+// migrations of a large job.
 //
 // Each client increments its own counter, and then reads a view of it with max_staleness = 0. An
 // answer that lacks the increment fails the benchmark. The bucket is in memory, behind a model of
@@ -42,12 +43,16 @@ type Options struct {
 
 func (o Options) model() fault.Model {
 	if o.Model == "s3" {
-		m := fault.S3()
-		m.Late, m.Throttled, m.Unanswered = 0, 0, 0 // the model is above the client, which would retry or hedge these
-		return m
+		return modelOfS3()
 	}
 	m := fault.Fixed(30 * time.Millisecond)
 	m.Write.Median = 80 * time.Millisecond
+	return m
+}
+
+func modelOfS3() fault.Model {
+	m := fault.S3()
+	m.Late, m.Throttled, m.Unanswered = 0, 0, 0 // the model is above the client, which would retry or hedge these
 	return m
 }
 
@@ -58,7 +63,7 @@ func Bench(ctx context.Context, o Options, w io.Writer) (err error) {
 		return fmt.Errorf("prepare PostgreSQL: %w", err)
 	}
 	defer func() { err = errors.Join(err, drop()) }()
-	j, err := loadJob(ctx, database, o.model())
+	j, err := loadJob(ctx, counterScript, database, o.model())
 	if err != nil {
 		return fmt.Errorf("start the job: %w", err)
 	}

@@ -21,13 +21,14 @@ import (
 	"github.com/sabot-stream/sabot/sqljob"
 )
 
-const script = `
+const counterScript = `
 SET client_views = true;
 CREATE TABLE counters WITH (connector = 'postgres', url = '${PGURL}', table = 'counters', create = true);
 CREATE MATERIALIZED VIEW totals AS SELECT id, sum(n) AS n FROM counters GROUP BY id;`
 
 // job is the measured job with its source and its state.
 type job struct {
+	script   string
 	database string
 	bucket   objstore.Bucket
 }
@@ -37,9 +38,9 @@ type shared struct{ objstore.Bucket }
 
 func (shared) Limits() objstore.Limits { return objstore.Limits{} }
 
-// loadJob runs the job until it has copied its table.
-func loadJob(ctx context.Context, database string, model fault.Model) (*job, error) {
-	j := &job{database: database, bucket: fault.NewNetwork(model).Bucket(shared{mem.New()})}
+// loadJob runs the job until it has copied its tables.
+func loadJob(ctx context.Context, script, database string, model fault.Model) (*job, error) {
+	j := &job{script: script, database: database, bucket: fault.NewNetwork(model).Bucket(shared{mem.New()})}
 	o := j.options()
 	o.UntilIdle = true
 	_, err := run.Run(ctx, j.build(), o)
@@ -47,7 +48,7 @@ func loadJob(ctx context.Context, database string, model fault.Model) (*job, err
 }
 
 func (j *job) build() *sabot.Job {
-	return sqljob.Parse("bench.sql", script, map[string]string{"PGURL": j.database}, postgres.Connector())
+	return sqljob.Parse("bench.sql", j.script, map[string]string{"PGURL": j.database}, postgres.Connector())
 }
 
 func (j *job) options() run.Options {
