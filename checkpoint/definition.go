@@ -64,23 +64,23 @@ func encodeDefinition(manifest *pb.Manifest) ([]byte, error) {
 	return body, nil
 }
 
-// addDefinition is the inverse of Bare. It modifies the manifest.
-func addDefinition(manifest *pb.Manifest, body []byte) error {
-	var d pb.Definition
-	if err := proto.Unmarshal(body, &d); err != nil {
-		return fmt.Errorf("decode the plan of job %s: %w", manifest.Job, err)
-	}
+// addDefinition is the inverse of Bare. It modifies the manifest, which then shares the larger parts
+// of d, as a Draft does.
+func addDefinition(manifest *pb.Manifest, d *pb.Definition) {
 	for _, src := range manifest.Sources {
 		src.Schema = d.Schemas[src.Name]
 	}
+	tables := slices.Clone(d.Tables)
 	for _, flags := range manifest.Tables {
-		if t := find(d.Tables, func(t *pb.Table) bool { return t.Name == flags.Name }); t != nil {
-			t.Complete, t.Exclusive = flags.Complete, flags.Exclusive
+		if i := slices.IndexFunc(tables, func(t *pb.Table) bool { return t.Name == flags.Name }); i >= 0 {
+			tables[i] = shallow(tables[i])
+			tables[i].Complete, tables[i].Exclusive = flags.Complete, flags.Exclusive
 		}
 	}
-	manifest.Plan, manifest.Tables, manifest.Described = d.Plan, d.Tables, d.Described
-	manifest.Results = append(manifest.Results, d.Results...)
-	return nil
+	manifest.Plan, manifest.Tables, manifest.Described = d.Plan, tables, slices.Clone(d.Described)
+	for _, r := range d.Results {
+		manifest.Results = append(manifest.Results, proto.CloneOf(r))
+	}
 }
 
 func digestOf(body []byte) []byte {
@@ -97,22 +97,36 @@ func names(ref *pb.DefinitionRef, body []byte) bool {
 // unless the job has changed. Stores of any job and bucket may share it. It is safe for concurrent
 // use. The zero value is empty, and a nil Cache remembers nothing.
 type Cache struct {
-	byJob sync.Map // of encoded definitions
+	byJob sync.Map // of *cachedDefinition
 }
 
-// get returns the encoded definition that a manifest names, or nil.
-func (c *Cache) get(manifest *pb.Manifest) []byte {
+// cachedDefinition is a definition that is decoded at its first use.
+type cachedDefinition struct {
+	digest []byte
+	decode func() (*pb.Definition, error)
+}
+
+// get returns the definition that a manifest names, or nil.
+func (c *Cache) get(manifest *pb.Manifest) *cachedDefinition {
 	if c == nil {
 		return nil
 	}
-	if body, ok := c.byJob.Load(manifest.Job); ok && names(manifest.Definition, body.([]byte)) {
-		return body.([]byte)
+	found, _ := c.byJob.Load(manifest.Job)
+	if d, ok := found.(*cachedDefinition); ok && bytes.Equal(d.digest, manifest.Definition.GetDigest()) {
+		return d
 	}
 	return nil
 }
 
-func (c *Cache) put(job string, body []byte) {
+// put remembers an encoded definition, and returns it as get would.
+func (c *Cache) put(job string, body []byte) *cachedDefinition {
+	cached := &cachedDefinition{digest: digestOf(body)}
+	cached.decode = sync.OnceValues(func() (*pb.Definition, error) {
+		d := new(pb.Definition)
+		return d, proto.Unmarshal(body, d)
+	})
 	if c != nil {
-		c.byJob.Store(job, body)
+		c.byJob.Store(job, cached)
 	}
+	return cached
 }

@@ -53,18 +53,24 @@ func (s Store) storeDefinition(ctx context.Context, manifest *pb.Manifest) error
 
 // complete adds its definition to a bare manifest. If that is lost, the error is Corrupt, and wraps a
 // LostPlanError.
-func (s Store) complete(ctx context.Context, manifest *pb.Manifest) (err error) {
+func (s Store) complete(ctx context.Context, manifest *pb.Manifest) error {
 	if manifest.Definition == nil {
 		return nil
 	}
-	body := s.Cache.get(manifest)
-	if body == nil {
-		if body, err = s.findDefinition(ctx, manifest); err != nil {
+	cached := s.Cache.get(manifest)
+	if cached == nil {
+		body, err := s.findDefinition(ctx, manifest)
+		if err != nil {
 			return err
 		}
-		s.Cache.put(manifest.Job, body)
+		cached = s.Cache.put(manifest.Job, body)
 	}
-	return base.WithKind(base.Corrupt, addDefinition(manifest, body))
+	d, err := cached.decode()
+	if err != nil {
+		return base.WithKind(base.Corrupt, fmt.Errorf("decode the plan of job %s: %w", manifest.Job, err))
+	}
+	addDefinition(manifest, d)
+	return nil
 }
 
 // findDefinition returns the first intact copy of the definition that a manifest names.

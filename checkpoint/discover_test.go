@@ -80,7 +80,7 @@ func TestDiscoveredMissing(t *testing.T) {
 	discover(manifest, &pb.Split{Id: "b", Version: "2", FollowsGap: true})
 	wantSplits(t, manifest, "a", "b")
 	source := &plan.Node{Name: "src", Source: &plan.SourceSpec{}}
-	if omitted, _ := OmittedFrom(manifest, &plan.Plan{Nodes: []*plan.Node{source}}, source); omitted.Gaps != 2 {
+	if omitted, _ := OmissionsOf(manifest, &plan.Plan{Nodes: []*plan.Node{source}}).From(source); omitted.Gaps != 2 {
 		t.Errorf("readers learn of %d gaps, want one for the abandoned split, and one for its successor", omitted.Gaps)
 	}
 	if b := manifest.Sources[0].Splits[1]; b.Version != "2" || b.Added == 0 {

@@ -77,7 +77,7 @@ func Failed(manifest *pb.Manifest, p *plan.Plan, n *plan.Node, failure *pb.Resul
 	if Building(manifest, n.Name) {
 		failure.Rows = ReplacedViewOf(manifest, r.Name)
 	} else {
-		omitted, _ := OmittedFrom(manifest, p, n)
+		omitted, _ := OmissionsOf(manifest, p).From(n)
 		failure.Rows = ReplaceView(manifest, r.Name, node, table, omitted)
 	}
 	if failure.Rows == nil { // readers still need its columns

@@ -2,7 +2,6 @@ package checkpoint
 
 import (
 	"cmp"
-	"encoding/json"
 	"fmt"
 	"hash/crc32"
 	"slices"
@@ -51,10 +50,7 @@ func CauseForReaders(manifest *pb.Manifest, cause string) string {
 	if cause == "" || len(manifest.GetPlan()) == 0 {
 		return cause
 	}
-	var p struct { // a part of plan.Plan
-		HasSecrets bool `json:"has_secrets"`
-	}
-	if err := json.Unmarshal(manifest.Plan, &p); err != nil || p.HasSecrets {
+	if p, err := PlanOf(manifest); err != nil || p.HasSecrets {
 		return withheldCause
 	}
 	return cause

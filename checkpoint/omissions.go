@@ -6,17 +6,37 @@ import (
 	"github.com/sabot-stream/sabot/internal/plan"
 )
 
-// OmittedFrom returns the input that is missing from the rows of a node of the manifest's plan. It
+// Omissions finds the input that is missing from the results of a checkpoint.
+type Omissions struct {
+	manifest *pb.Manifest
+	plan     *plan.Plan
+	counts   []*pb.OperatorCounts // by node; nil if it has had no rows
+}
+
+// OmissionsOf indexes the counts of a manifest, whose plan is p.
+func OmissionsOf(manifest *pb.Manifest, p *plan.Plan) Omissions {
+	byName := make(map[string]*pb.OperatorCounts, len(manifest.Operators))
+	for _, o := range manifest.Operators {
+		byName[o.Name] = o
+	}
+	counts := make([]*pb.OperatorCounts, len(p.Nodes))
+	for id, n := range p.Nodes {
+		counts[id] = byName[n.Name]
+	}
+	return Omissions{manifest, p, counts}
+}
+
+// From returns the input that is missing from the rows of a node of the manifest's plan. It
 // also returns the last checkpoint at which omitted rows came back, or 0.
-func OmittedFrom(manifest *pb.Manifest, p *plan.Plan, result *plan.Node) (o connectors.Omission, repaired uint64) {
+func (x Omissions) From(result *plan.Node) (o connectors.Omission, repaired uint64) {
 	var dead, most int64
 	noteReason := func(rows int64, reason string) {
 		if rows > most {
 			most, o.Reason = rows, reason
 		}
 	}
-	p.WalkUpstream(result, func(n *plan.Node) bool {
-		counts := OperatorOf(manifest, n.Name)
+	x.plan.WalkUpstream(result, func(n *plan.Node) bool {
+		counts := x.counts[n.ID]
 		inherited := DecodeOmission(counts.GetInherited())
 		failing, cause := Failing(counts)
 		// A replay is counted at its source, even if a later operator had rejected the record.
@@ -32,7 +52,7 @@ func OmittedFrom(manifest *pb.Manifest, p *plan.Plan, result *plan.Node) (o conn
 		o.Uncertain = o.Uncertain || inherited.Uncertain
 		repaired = max(repaired, counts.GetRepaired())
 		if n.Source != nil {
-			source := SourceOf(manifest, n.Name)
+			source := SourceOf(x.manifest, n.Name)
 			o.Gaps += source.GetGaps() + splitsSetAside(source)
 		}
 		return true
@@ -41,7 +61,7 @@ func OmittedFrom(manifest *pb.Manifest, p *plan.Plan, result *plan.Node) (o conn
 	if o.Rows == 0 {
 		o.Reason = ""
 	}
-	if p.HasSecrets && o.Reason != "" {
+	if x.plan.HasSecrets && o.Reason != "" {
 		o.Reason = withheldCause
 	}
 	return o, repaired

@@ -7,13 +7,13 @@ import (
 	"slices"
 
 	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/cli/jobcmd"
 	"github.com/sabot-stream/sabot/internal/cli/letters"
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/plan/outline"
-	"github.com/sabot-stream/sabot/internal/startup"
 )
 
 // executeDeadLetters runs a subcommand of dead-letters.
@@ -36,7 +36,7 @@ func executeDeadLetters(ctx context.Context, command jobcmd.Command, o Options, 
 		return letters.Show(ctx, stdout, s, c.Filter, c.IDs)
 	}
 	o.Drain = false // it may stem from a variable that is meant for the run command
-	if was, err := startup.CommittedPlan(s.Manifest); err != nil {
+	if was, err := checkpoint.PlanOf(s.Manifest); err != nil {
 		return err
 	} else if resolved, err := (*outline.Job)(job).Attach(was); err == nil { // otherwise the job has changed, and Run decides
 		p = resolved

@@ -103,7 +103,7 @@ func compare(ctx context.Context, env *startup.Env, intent startup.Intent, manif
 		d = *changed
 	} else if err == nil {
 		var stored *plan.Plan
-		if stored, err = startup.CommittedPlan(manifest); err == nil {
+		if stored, err = checkpoint.PlanOf(manifest); err == nil {
 			d = edit.Unchanged(manifest, stored)
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 
 	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/plan/outline"
 	"github.com/sabot-stream/sabot/internal/planner"
@@ -30,7 +31,7 @@ func openStored(job *sabot.Job, manifest *pb.Manifest, disabledRules []string) (
 	if err != nil {
 		return nil, err
 	}
-	p, err := startup.CommittedPlan(manifest)
+	p, err := checkpoint.PlanOf(manifest)
 	if err != nil {
 		return nil, err
 	}

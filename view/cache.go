@@ -145,7 +145,11 @@ func (c *Cache) read(ctx context.Context, job string, known refresh) refresh {
 		return known
 	}
 	v := &View{store: store, fetcher: c.fetcher, segments: c.segments, shared: true, now: store.Clock.Now}
-	v.snap = v.version(manifest, nil)
+	var earlier *definition
+	if known.view != nil {
+		earlier = known.view.current().defined
+	}
+	v.snap = v.version(manifest, nil, earlier)
 	return refresh{view: v, version: version}
 }
 

@@ -1,14 +1,10 @@
 package view
 
 import (
-	"encoding/json"
-	"fmt"
 	"time"
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/internal/base"
-	"github.com/sabot-stream/sabot/internal/plan"
 )
 
 // failedViews returns the views that the job has set aside. Its plan lacks their operators.
@@ -16,9 +12,9 @@ func (v *View) failedViews(s *version) (all []*Materialized, _ error) {
 	if !checkpoint.HasFailedResults(s.manifest) {
 		return nil, nil
 	}
-	var job plan.Plan
-	if err := json.Unmarshal(s.manifest.Plan, &job); err != nil {
-		return nil, base.WithKind(base.Corrupt, fmt.Errorf("decode the plan of job %s: %w", s.manifest.Job, err))
+	job, err := checkpoint.PlanOf(s.manifest)
+	if err != nil {
+		return nil, err
 	}
 	for _, r := range checkpoint.FailedResults(s.manifest) {
 		if r.Sink {

@@ -2,7 +2,6 @@ package view
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"iter"
@@ -55,12 +54,9 @@ func (v *View) MirroredTables() ([]*MirroredTable, error) {
 }
 
 func (v *View) mirroredOf(s *version) (all []*MirroredTable, _ error) {
-	if !plan.MayHaveNamedTables(s.manifest.Plan) {
-		return nil, nil
-	}
-	job := new(plan.Plan)
-	if err := json.Unmarshal(s.manifest.Plan, job); err != nil {
-		return nil, base.WithKind(base.Corrupt, fmt.Errorf("decode the plan of job %s: %w", s.manifest.Job, err))
+	job, err := checkpoint.PlanOf(s.manifest)
+	if err != nil {
+		return nil, err
 	}
 	for _, t := range plan.NamedTables(job.Mirrors) {
 		var fields []arrow.Field

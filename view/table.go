@@ -49,10 +49,11 @@ type table struct {
 	rows    operator.RowView
 
 	published *plan.ViewSpec         // nil unless the table is a materialized view
+	node      *plan.Node             // of such a view
 	fields    []arrow.Field          // of such a view: the fields of its stored rows
 	groups    *groupagg.SharedGroups // of such a view, if it has no segments of its own
 	inPlace   bool                   // of such a view: see checkpoint.InPlaceTerm
-	repaired  uint64                 // of such a view: see checkpoint.OmittedFrom
+	repaired  uint64                 // of such a view: see checkpoint.Omissions.From
 	watermark Watermark              // of such a view
 	labels    []*pb.EnumLabel        // of such a view, followed by those of the whole job
 	comments  map[string]string      // of such a view
@@ -148,46 +149,6 @@ func (t *table) deduplicateNames() {
 			seen[fields[i].Name] = true
 		}
 	}
-}
-
-// tablesOf returns the tables of a checkpoint, in its order.
-func tablesOf(manifest *pb.Manifest) ([]*table, error) {
-	var job plan.Plan
-	if err := json.Unmarshal(manifest.Plan, &job); err != nil {
-		return nil, base.WithKind(base.Corrupt, fmt.Errorf("decode the plan of job %s: %w", manifest.Job, err))
-	}
-	var labels []*pb.EnumLabel
-	for _, o := range manifest.Operators {
-		labels = append(labels, o.Labels...)
-	}
-	var out []*table
-	for _, t := range manifest.Tables {
-		n := job.Node(t.Operator)
-		if n == nil {
-			return nil, base.WithKind(base.Corrupt,
-				fmt.Errorf("table %q of job %s belongs to operator %q, which is not in the job's plan", t.Name,
-					manifest.Job, t.Operator))
-		}
-		x, err := newTable(t, n, job.Layouts)
-		if err != nil {
-			return nil, fmt.Errorf("table %q of job %s: %w", t.Name, manifest.Job, err)
-		}
-		if x.published != nil {
-			x.Omitted, x.repaired = checkpoint.OmittedFrom(manifest, &job, n)
-			x.watermark = watermarkOf(manifest, &job, n, t)
-			x.query = job.Script.QueryOf(x.View)
-			x.labels = slices.Concat(checkpoint.OperatorOf(manifest, n.Name).GetLabels(), labels)
-			x.comments = job.Script.CommentsOn(x.View)
-			x.warnings = job.StateWarningsOf(n)
-			x.relation = relationOf(&job, x.View)
-		}
-		if n.Index != nil {
-			_, of := job.IndexInputs(n)
-			x.index, x.indexed = n.Index, of.Name
-		}
-		out = append(out, x)
-	}
-	return out, nil
 }
 
 func relationOf(job *plan.Plan, view string) plan.Relation {

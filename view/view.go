@@ -52,7 +52,8 @@ type View struct {
 // version is a checkpoint with its tables.
 type version struct {
 	manifest *pb.Manifest
-	pin      *pb.Pin // keeps the checkpoint; nil if it was the newest
+	pin      *pb.Pin     // keeps the checkpoint; nil if it was the newest
+	defined  *definition // nil if err is set
 	tables   []*table
 	err      error     // why the tables cannot be read
 	now      base.Time // processing time
@@ -81,14 +82,17 @@ func Open(ctx context.Context, bucket objstore.Bucket, job string, opts ...Optio
 	if err != nil {
 		return nil, err
 	}
-	v.snap = v.version(manifest, nil)
+	v.snap = v.version(manifest, nil, nil)
 	v.fetcher, v.own = fetch.New(bucket, fetch.Options{}), true
 	return v, nil
 }
 
-func (v *View) version(manifest *pb.Manifest, pin *pb.Pin) *version {
+// version prepares a checkpoint for reading. earlier is as for definitionOf.
+func (v *View) version(manifest *pb.Manifest, pin *pb.Pin, earlier *definition) *version {
 	s := &version{manifest: manifest, pin: pin, now: base.TimeOf(v.now()), last: checkpoint.LastTime(manifest)}
-	s.tables, s.err = tablesOf(manifest)
+	if s.defined, s.err = definitionOf(manifest, earlier); s.err == nil {
+		s.tables = s.defined.tablesAt(manifest)
+	}
 	s.materialized = sync.OnceValues(func() ([]*Materialized, error) { return v.materializedOf(s) })
 	s.mirrored = sync.OnceValues(func() ([]*MirroredTable, error) { return v.mirroredOf(s) })
 	return s
@@ -155,7 +159,7 @@ func (v *View) Refresh(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	next := v.version(manifest, nil)
+	next := v.version(manifest, nil, v.current().defined)
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	// The time comes last, because the job's clock may have been set back.
@@ -213,7 +217,7 @@ func (v *View) of(manifest *pb.Manifest, pin *pb.Pin) *View {
 	if !v.shared { // nothing would free its entries in the cache of v
 		out.segments = newIndexCache()
 	}
-	out.snap = out.version(manifest, pin)
+	out.snap = out.version(manifest, pin, v.current().defined)
 	return out
 }
 

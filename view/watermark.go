@@ -7,7 +7,6 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/base"
-	"github.com/sabot-stream/sabot/internal/plan"
 )
 
 // Watermark says how far a materialized view has got in event time.
@@ -23,21 +22,23 @@ type Watermark struct {
 	Split string
 }
 
-// watermarkOf returns the watermark of the view that a node stores in a table.
-func watermarkOf(manifest *pb.Manifest, job *plan.Plan, view *plan.Node, t *pb.Table) (w Watermark) {
-	at := checkpoint.StageWatermark(checkpoint.StageOf(manifest, t.Stage), t.Inputs...)
+// watermarkOf returns the watermark of a view in a checkpoint.
+func (d *definition) watermarkOf(manifest *pb.Manifest, view *table) (w Watermark) {
+	at := checkpoint.StageWatermark(checkpoint.StageOf(manifest, view.stage), view.inputs...)
 	if at != base.NoTime && at != base.EndOfTime {
 		w.At = at.UTC()
 	}
-	upstream, lowest := map[int]bool{view.ID: true}, base.EndOfTime
-	for _, n := range slices.Backward(job.Nodes) {
+	upstream := make([]bool, view.node.ID+1)
+	upstream[view.node.ID] = true
+	lowest := base.EndOfTime
+	for _, n := range slices.Backward(d.plan.Nodes[:len(upstream)]) {
 		if !upstream[n.ID] {
 			continue
 		}
 		for _, in := range n.WatermarkInputs() {
 			upstream[in] = true
 		}
-		if n.Source == nil || !job.WatermarksOf(n).Timed() {
+		if !d.timed[n] {
 			continue
 		}
 		src := checkpoint.SourceOf(manifest, n.Name)

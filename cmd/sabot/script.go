@@ -2,13 +2,11 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"io"
 	"strings"
 
 	"github.com/sabot-stream/sabot/checkpoint"
-	"github.com/sabot-stream/sabot/internal/plan"
 )
 
 type scriptCmd struct {
@@ -31,9 +29,9 @@ func (c scriptCmd) Run(ctx context.Context, w io.Writer) error {
 	if err != nil {
 		return err
 	}
-	var p plan.Plan
-	if err := json.Unmarshal(manifest.Plan, &p); err != nil {
-		return fmt.Errorf("decode the plan of job %s: %w", job, err)
+	p, err := checkpoint.PlanOf(manifest)
+	if err != nil {
+		return err
 	}
 	if len(p.Script) == 0 {
 		return fmt.Errorf("job %s is not written in SQL; sabot ui shows its operators", job)

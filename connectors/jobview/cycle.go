@@ -2,7 +2,6 @@ package jobview
 
 import (
 	"context"
-	"encoding/json"
 	"slices"
 	"strings"
 
@@ -21,8 +20,8 @@ func (s Source) address() plan.ViewAddress {
 
 // followedBy returns the views that the committed plan of a job follows.
 func followedBy(manifest *pb.Manifest) (followed []plan.ViewAddress) {
-	var p plan.Plan
-	if err := json.Unmarshal(manifest.Plan, &p); err != nil {
+	p, err := checkpoint.PlanOf(manifest)
+	if err != nil {
 		return nil // reading the job's views reports it
 	}
 	for _, n := range p.Nodes {

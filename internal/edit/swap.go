@@ -335,6 +335,6 @@ func (m *merger) visibleRows(n *plan.Node) *pb.ReplacedView {
 		return checkpoint.ReplacedViewOf(m.manifest, n.View.Name)
 	}
 	node, _ := json.Marshal(s) // it has been decoded from JSON
-	omitted, _ := checkpoint.OmittedFrom(m.manifest, m.stored.Plan, s)
+	omitted, _ := checkpoint.OmissionsOf(m.manifest, m.stored.Plan).From(s)
 	return checkpoint.ReplaceView(m.manifest, n.View.Name, node, m.stored.table(s, s.Name), omitted)
 }

@@ -1,7 +1,6 @@
 package plan
 
 import (
-	"bytes"
 	"fmt"
 	"strings"
 
@@ -124,12 +123,6 @@ func NamedTables(mirrors []Mirror) (all []NamedTable) {
 		}
 	}
 	return all
-}
-
-// MayHaveNamedTables reports whether a plan in JSON has a mirror without a destination. It is much faster than
-// decoding the plan. In a string, the quotes would be escaped.
-func MayHaveNamedTables(encoded []byte) bool {
-	return bytes.Contains(encoded, []byte(`"on_demand":true`))
 }
 
 // ExcludedColumn is a column that a mirror must not read.

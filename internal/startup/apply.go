@@ -168,10 +168,11 @@ func (a *applier) reconcile(ctx context.Context) ([]removal, error) {
 // refusals of repairs.
 func storeScript(ctx context.Context, store *checkpoint.Store, d Decision) error {
 	finished := d.last
-	p, err := CommittedPlan(finished.Manifest)
+	p, err := checkpoint.PlanOf(finished.Manifest)
 	if err != nil {
 		return err
 	}
+	p = new(*p)
 	p.Script, p.Relations = d.Plan.Script, d.Plan.Relations
 	next := checkpoint.TakeOver(finished.Manifest)
 	request.Owner.Settle(next.Instance, d.Intent.repairs.refused)

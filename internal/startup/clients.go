@@ -42,7 +42,7 @@ func storedClients(env *Env, intent Intent, last *pb.Manifest) (e clientEdit, er
 	if checkpoint.SourceOf(last, plan.RequestsSource) == nil {
 		return e, nil
 	}
-	if e.stored, err = CommittedPlan(last); err != nil {
+	if e.stored, err = checkpoint.PlanOf(last); err != nil {
 		if intent.StartOver { // it is also the remedy for a plan that is lost
 			return clientEdit{}, nil
 		}

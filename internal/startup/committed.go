@@ -2,7 +2,6 @@ package startup
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"iter"
 	"slices"
@@ -12,20 +11,10 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
-	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/planner"
 	"github.com/sabot-stream/sabot/internal/rows/schemacodec"
 )
-
-// CommittedPlan returns the plan of a manifest. It has no connectors and no functions.
-func CommittedPlan(manifest *pb.Manifest) (*plan.Plan, error) {
-	var p plan.Plan
-	if err := json.Unmarshal(manifest.Plan, &p); err != nil {
-		return nil, base.WithKind(base.Corrupt, fmt.Errorf("decode the plan of the last checkpoint: %w", err))
-	}
-	return &p, nil
-}
 
 // CommittedSchemas returns the manifest's source schemas by source name.
 func CommittedSchemas(manifest *pb.Manifest) (map[string]*arrow.Schema, error) {

@@ -198,7 +198,7 @@ func (w *world) answer(request Need, facts *Facts) {
 	case describeInput:
 		facts.Input = inputOf(r.plan, w.arg("input"))
 	case decodePlan:
-		facts.Stored, _ = CommittedPlan(w.last) // lastManifest has encoded it
+		facts.Stored, _ = checkpoint.PlanOf(w.last) // lastManifest has encoded it
 	case describeAdded:
 		for _, n := range r.sources {
 			source := r.input.source(n.Written)

@@ -194,7 +194,7 @@ func KnownInput(ctx context.Context, env *Env, intent Intent, last *pb.Manifest,
 	if last == nil || intent.StartOver || slices.Contains(resnapshotsOf(p, last, intent.Resnapshot), source.Name) {
 		return nil
 	}
-	was, err := CommittedPlan(last)
+	was, err := checkpoint.PlanOf(last)
 	if err != nil {
 		return nil // the start reports it
 	}

@@ -144,7 +144,7 @@ func (a *analysis) decideEdit(old *pb.Manifest, isWrittenAsBefore bool) (d edit.
 func (a *analysis) beginEdit(old *pb.Manifest, next *planner.Graph, facts edit.Facts) (_ edit.Decision, err error) {
 	stored := a.stored
 	if !bytes.Equal(old.Plan, a.resumed.Plan) { // relocateSinks has replaced it
-		if stored, err = CommittedPlan(old); err != nil {
+		if stored, err = checkpoint.PlanOf(old); err != nil {
 			return edit.Decision{}, err
 		}
 	}

@@ -75,7 +75,7 @@ func lostByStartingOver(ctx context.Context, env *Env, intent Intent, p *plan.Pl
 	if !intent.StartOver || !hasProgress(old) {
 		return nil
 	}
-	stored, err := CommittedPlan(old)
+	stored, err := checkpoint.PlanOf(old)
 	if err != nil {
 		return nil // Without its plan, the state is lost already.
 	}

@@ -47,7 +47,7 @@ func FailuresOfRun(manifest *pb.Manifest) []*pb.Result {
 	if len(failed) == 0 {
 		return nil
 	}
-	p, err := CommittedPlan(manifest)
+	p, err := checkpoint.PlanOf(manifest)
 	if err != nil { // in doubt, they all count
 		return failed
 	}
@@ -155,7 +155,7 @@ func newFailures(outline *plan.Plan, intent Intent, last *pb.Manifest) (failed [
 	if intent.Rejections == nil {
 		return nil, nil
 	}
-	was, err := CommittedPlan(last)
+	was, err := checkpoint.PlanOf(last)
 	if err != nil {
 		return nil, err
 	}

@@ -48,7 +48,7 @@ func Gather(ctx context.Context, env *Env, needed Need, facts *Facts) (err error
 	case resolvePlan:
 		err = resolve(ctx, env, r.intent, facts)
 	case decodePlan:
-		facts.Stored, err = CommittedPlan(last)
+		facts.Stored, err = checkpoint.PlanOf(last)
 	case findReplay:
 		facts.Replay, err = hasReplay(ctx, env.Store, last)
 	case verifyState:

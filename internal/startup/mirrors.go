@@ -95,7 +95,7 @@ func mirroredPlan(intent Intent, last *pb.Manifest) (*plan.Plan, error) {
 	if last == nil {
 		return restarted, nil
 	}
-	was, err := CommittedPlan(last)
+	was, err := checkpoint.PlanOf(last)
 	if !intent.StartOver {
 		return was, err
 	}
@@ -314,7 +314,7 @@ func resolveResnapshots(names []string, outline *plan.Plan, last *pb.Manifest) (
 	if len(names) == 0 || last == nil || len(catalogsOf(outline)) == 0 {
 		return names, nil
 	}
-	was, err := CommittedPlan(last)
+	was, err := checkpoint.PlanOf(last)
 	if err != nil {
 		return nil, err
 	}

@@ -163,7 +163,7 @@ func (c *reconciler) inheritsTruncate(n *plan.Node) bool {
 	if !slices.ContainsFunc(c.old.GetOutputs(), func(o *pb.Output) bool { return o.Truncate && o.Sink == n.Name }) {
 		return false
 	}
-	was, err := CommittedPlan(c.old)
+	was, err := checkpoint.PlanOf(c.old)
 	return err == nil && !c.intent.StartOver && was.Node(n.Name).Sink.Identity == n.Sink.Identity
 }
 
@@ -234,7 +234,7 @@ func (c *reconciler) refilled(n *planner.Node) {
 // ownedDestination reports whether all rows in a sink's destination stem from the run of old. The
 // sink may have had another name, because SQL renames a statement at each rollout.
 func ownedDestination(old *pb.Manifest, sink *plan.Node) bool {
-	was, err := CommittedPlan(old)
+	was, err := checkpoint.PlanOf(old)
 	return err == nil && slices.ContainsFunc(was.Nodes, func(n *plan.Node) bool {
 		return n.Sink != nil && n.Sink.Identity == sink.Sink.Identity && checkpoint.ResultOf(old, n.Name).GetExclusive()
 	})

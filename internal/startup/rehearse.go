@@ -7,6 +7,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base"
@@ -84,7 +85,7 @@ func CheckSink(ctx context.Context, env *Env, intent Intent, last *pb.Manifest, 
 	}
 	var stored *plan.Plan
 	if last != nil {
-		stored, _ = CommittedPlan(last) // the start reports an error
+		stored, _ = checkpoint.PlanOf(last) // the start reports an error
 	}
 	req := connectors.InspectRequest{
 		Env:            env.ForConnectors(last.GetRun()),

@@ -82,7 +82,7 @@ func (a Attempt) withConsent(in Intent) Intent {
 
 // bringsNewScript reports whether the program may differ from the one that has committed last.
 func bringsNewScript(env *Env, last *pb.Manifest) bool {
-	stored, err := CommittedPlan(last)
+	stored, err := checkpoint.PlanOf(last)
 	return err != nil || stored.Program != env.Job.Outline.Program
 }
 
@@ -151,7 +151,7 @@ func CheckRepair(r request.Request, last *pb.Manifest) error {
 	if len(r.Resnapshot)+len(r.Rebuild) == 0 {
 		return nil
 	}
-	committed, err := CommittedPlan(last)
+	committed, err := checkpoint.PlanOf(last)
 	if err != nil {
 		return err
 	}

@@ -48,7 +48,7 @@ func resolve(ctx context.Context, env *Env, intent Intent, facts *Facts) error {
 		d.old, d.was = last, facts.Stored
 	}
 	if d.was == nil { // the caller has not decoded it
-		if d.was, err = CommittedPlan(last); err != nil {
+		if d.was, err = checkpoint.PlanOf(last); err != nil {
 			return err
 		}
 	}

@@ -2,13 +2,11 @@ package web
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"slices"
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/base/secret"
 	"github.com/sabot-stream/sabot/internal/control/mirrors"
 	"github.com/sabot-stream/sabot/internal/control/status"
@@ -26,17 +24,17 @@ func (s *Server) lineageOf(ctx context.Context, j *jobSnapshot) (*lineage, error
 	if known.key == of {
 		return known.lineage, nil
 	}
-	text := j.manifest.Plan
-	if j.live || len(text) == 0 {
-		manifest, _, err := s.store(j.name).Read(ctx)
+	manifest := j.manifest
+	if j.live || len(manifest.Plan) == 0 {
+		stored, _, err := s.store(j.name).Read(ctx)
 		if err != nil {
 			return nil, err
 		}
-		text = manifest.Plan
+		manifest = stored
 	}
-	p := &plan.Plan{}
-	if err := json.Unmarshal(text, p); err != nil {
-		return nil, base.WithKind(base.Corrupt, fmt.Errorf("decode the plan of job %s: %w", j.name, err))
+	p, err := checkpoint.PlanOf(manifest)
+	if err != nil {
+		return nil, err
 	}
 	l := lineageOf(p)
 	if !j.past {

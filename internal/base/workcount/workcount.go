@@ -10,6 +10,9 @@ import "sync/atomic"
 // compactions. A row counts again each time that it is merged with another input.
 var MergedRows Counter
 
+// DecodedPlans counts the plans that are decoded from manifests.
+var DecodedPlans Counter
+
 // Counter is a sum that is only kept during a measurement.
 type Counter struct{ sum atomic.Pointer[atomic.Int64] }
 

@@ -2,7 +2,6 @@ package recovery
 
 import (
 	"cmp"
-	"encoding/json"
 	"fmt"
 	"io"
 	"slices"
@@ -14,7 +13,6 @@ import (
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/control/savepoint"
 	"github.com/sabot-stream/sabot/internal/plan"
 )
@@ -25,7 +23,7 @@ const shownNames = 5
 // explanation holds the facts from which the consequences of a recovery follow.
 type explanation struct {
 	*savepoint.Diagnosis
-	plan     plan.Plan    // the newest that is known
+	plan     *plan.Plan   // the newest that is known
 	next     *pb.Manifest // to be committed
 	repeated checkpoint.Repeated
 }
@@ -36,8 +34,8 @@ func explain(w io.Writer, d *savepoint.Diagnosis, now time.Time) (err error) {
 	if e.next, e.repeated, err = d.Next(now); err != nil {
 		return err
 	}
-	if err := json.Unmarshal(d.Manifest.Plan, &e.plan); err != nil {
-		return base.WithKind(base.Corrupt, fmt.Errorf("decode the plan of job %s: %w", d.Manifest.Job, err))
+	if e.plan, err = checkpoint.PlanOf(d.Manifest); err != nil {
+		return err
 	}
 	if damage := e.damage(); len(damage) > 0 {
 		fmt.Fprintf(w, "Job %s is damaged:\n  %s\n", d.Manifest.Job, strings.Join(damage, "\n  "))

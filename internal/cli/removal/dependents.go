@@ -10,7 +10,6 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/base"
-	"github.com/sabot-stream/sabot/internal/startup"
 	"github.com/sabot-stream/sabot/internal/startup/ownership"
 	"github.com/sabot-stream/sabot/objstore"
 )
@@ -57,7 +56,7 @@ func (c Command) dependencies(other *pb.Manifest) (reasons []string) {
 	if slices.ContainsFunc(checkpoint.Foreign(other), c.Store.Paths.Owns) {
 		reasons = append(reasons, fmt.Sprintf("job %q is a clone, and still uses its objects", other.Job))
 	}
-	p, err := startup.CommittedPlan(other)
+	p, err := checkpoint.PlanOf(other)
 	if err != nil {
 		return reasons // that job cannot run either
 	}

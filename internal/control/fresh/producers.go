@@ -2,16 +2,14 @@ package fresh
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
-	"fmt"
 	"slices"
 	"sync"
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/control/health"
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/objstore"
@@ -31,14 +29,14 @@ func (j *job) followedBy(manifest *pb.Manifest) ([]followedView, error) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	if basis := health.BasisOf(manifest); basis != j.followedBasis {
-		var p plan.Plan
-		if err := json.Unmarshal(manifest.Plan, &p); err != nil {
-			return nil, base.WithKind(base.Corrupt, fmt.Errorf("decode the plan of job %s: %w", j.name, err))
+		p, err := checkpoint.PlanOf(manifest)
+		if err != nil {
+			return nil, err
 		}
 		j.followedBasis, j.followed = basis, nil
 		for _, n := range p.Nodes {
 			if address, ok := n.Follows(); ok {
-				j.followed = append(j.followed, followedView{address, viewsAfter(&p, n)})
+				j.followed = append(j.followed, followedView{address, viewsAfter(p, n)})
 			}
 		}
 	}

@@ -10,7 +10,6 @@
 package mirrors
 
 import (
-	"bytes"
 	"cmp"
 	"encoding/json"
 	"slices"
@@ -67,21 +66,14 @@ type Table struct {
 	Source string `json:"-"` // the name of its node
 }
 
-// storedPlan is the part of plan.Plan that this package reads.
-type storedPlan struct {
-	Mirrors []plan.Mirror `json:"mirrors"`
-}
-
-// Any reports whether the plan of a manifest, which may be nil, has a mirror. It is much faster
-// than decoding the plan. In a string of JSON, the quotes would be escaped.
-func Any(manifest *pb.Manifest) bool {
-	return bytes.Contains(manifest.GetPlan(), []byte(`"mirrors":[`))
-}
+// Any reports whether the plan of a manifest, which may be nil, has a mirror.
+func Any(manifest *pb.Manifest) bool { return len(Planned(manifest)) > 0 }
 
 // Planned returns the mirrors in the plan of a manifest, which may be nil. A damaged plan has none.
+// The caller must not modify them.
 func Planned(manifest *pb.Manifest) []plan.Mirror {
-	var p storedPlan
-	if !Any(manifest) || json.Unmarshal(manifest.Plan, &p) != nil {
+	p, err := checkpoint.PlanOf(manifest)
+	if err != nil {
 		return nil
 	}
 	return p.Mirrors
@@ -90,11 +82,13 @@ func Planned(manifest *pb.Manifest) []plan.Mirror {
 // Excerpt returns a plan that has only the fields that Describe needs, without secrets. It is nil
 // without mirrors.
 func Excerpt(manifest *pb.Manifest) []byte {
-	planned := Planned(manifest)
+	planned := slices.Clone(Planned(manifest))
 	if planned == nil {
 		return nil
 	}
-	for _, m := range planned {
+	for k := range planned {
+		m := &planned[k]
+		m.Tables = slices.Clone(m.Tables)
 		for i, t := range m.Tables {
 			m.Tables[i] = plan.MirrorTable{Schema: t.Schema, Table: t.Table, Source: t.Source, Sink: t.Sink,
 				Reader: t.Reader, Problem: problemOf(t), Dropped: t.Dropped, DroppedColumns: t.DroppedColumns}
@@ -103,7 +97,7 @@ func Excerpt(manifest *pb.Manifest) []byte {
 			}
 		}
 	}
-	encoded, _ := json.Marshal(storedPlan{planned}) // it has just been decoded
+	encoded, _ := json.Marshal(plan.Plan{Mirrors: planned}) // it has just been decoded
 	return encoded
 }
 

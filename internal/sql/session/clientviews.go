@@ -2,15 +2,13 @@ package session
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/sabot-stream/sabot/arrow/sqlstate"
+	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/control/clientview"
 	"github.com/sabot-stream/sabot/internal/control/request"
 	"github.com/sabot-stream/sabot/internal/parser"
@@ -108,16 +106,9 @@ func (x *execution) newestJob(ctx context.Context, name string) (storedJob, erro
 	if err != nil {
 		return storedJob{}, err
 	}
-	job, last := storedJob{commit: commit, manifest: commit.Manifest()}, x.db.lastEdited.Load()
-	if last != nil && slices.Equal(last.manifest.Plan, job.manifest.Plan) {
-		job.plan = last.plan
-		return job, nil
-	}
-	if err := json.Unmarshal(job.manifest.Plan, &job.plan); err != nil {
-		return job, base.WithKind(base.Corrupt, fmt.Errorf("decode the plan of job %s: %w", name, err))
-	}
-	x.db.lastEdited.Store(&job)
-	return job, nil
+	job := storedJob{commit: commit, manifest: commit.Manifest()}
+	job.plan, err = checkpoint.PlanOf(job.manifest)
+	return job, err
 }
 
 // editJob runs a statement if it changes a job, and reports whether it does.

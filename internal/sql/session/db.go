@@ -83,9 +83,7 @@ type DB struct {
 
 	polls     published.Polls      // has its own lock
 	admission *published.Admission // may be nil
-	// lastEdited spares the statements that change a job from decoding its plan at each poll.
-	lastEdited atomic.Pointer[storedJob]
-	exported   sync.Map // *pinned by its name
+	exported  sync.Map             // *pinned by its name
 }
 
 // Open returns a DB without tables.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/dustin/go-humanize/english"
 
+	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base/secret"
@@ -157,7 +158,7 @@ func (s *survey) attach() (*plan.Plan, error) {
 	case s.Attach == nil:
 		return &plan.Plan{}, errors.New("only the job's name was given")
 	}
-	p, err := startup.CommittedPlan(s.manifest)
+	p, err := checkpoint.PlanOf(s.manifest)
 	if err == nil {
 		p, err = s.Attach(p)
 	}

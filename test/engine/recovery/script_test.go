@@ -6,7 +6,6 @@ import (
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/internal/startup"
 	"github.com/sabot-stream/sabot/internal/testutil/runtest"
 	"github.com/sabot-stream/sabot/run"
 )
@@ -48,7 +47,7 @@ func TestReformattingUpdatesOnlyTheStoredScript(t *testing.T) {
 			w.Text = strings.Replace(w.Text, "select k,", "SELECT k,\n ", 1) + " -- The totals."
 			c.start(w)
 			after := manifest(w)
-			p, err := startup.CommittedPlan(after)
+			p, err := checkpoint.PlanOf(after)
 			w.Check(err)
 			if got, want := p.Script.Text(), strings.ReplaceAll(w.Text, "DIR", w.Dir); got != want {
 				t.Errorf("the bucket has the script\n%s\nwant\n%s", got, want)

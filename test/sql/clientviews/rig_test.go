@@ -19,7 +19,6 @@ import (
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/sql/backend"
 	"github.com/sabot-stream/sabot/internal/sql/session"
-	"github.com/sabot-stream/sabot/internal/startup"
 	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/objstore"
@@ -162,7 +161,7 @@ func (s *shop) manifest() *pb.Manifest {
 }
 
 func (s *shop) plan() *plan.Plan {
-	p, err := startup.CommittedPlan(s.manifest())
+	p, err := checkpoint.PlanOf(s.manifest())
 	if err != nil {
 		s.Fatal(err)
 	}

@@ -182,7 +182,7 @@ func (w *warehouse) describe() string {
 
 func describeManifest(t *testing.T, manifest *pb.Manifest, script string) string {
 	t.Helper()
-	stored, errPlan := startup.CommittedPlan(manifest)
+	stored, errPlan := checkpoint.PlanOf(manifest)
 	schemas, errSchemas := startup.CommittedSchemas(manifest)
 	if err := errors.Join(errPlan, errSchemas); err != nil {
 		t.Fatal(err)

@@ -12,8 +12,8 @@ import (
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/internal/plan/outline"
-	"github.com/sabot-stream/sabot/internal/startup"
 	"github.com/sabot-stream/sabot/run"
 	"github.com/sabot-stream/sabot/sqljob"
 )
@@ -109,7 +109,7 @@ func TestOnlyTheSameProgramCanAttachToAStoredPlan(t *testing.T) {
 	if err := start(t, parse(script, "t*.csv"), false); err != nil {
 		t.Fatal(err)
 	}
-	stored, err := startup.CommittedPlan(open(t).Manifest())
+	stored, err := checkpoint.PlanOf(open(t).Manifest())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -9,8 +9,8 @@ import (
 
 	"github.com/cockroachdb/datadriven"
 
+	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/internal/plan"
-	"github.com/sabot-stream/sabot/internal/startup"
 	"github.com/sabot-stream/sabot/sqljob"
 )
 
@@ -51,7 +51,7 @@ func TestTimePlans(t *testing.T) {
 			message, _, _ := strings.Cut(err.Error(), "\n")
 			return message[strings.Index(message, " ")+1:]
 		}
-		stored, err := startup.CommittedPlan(open(t).Manifest())
+		stored, err := checkpoint.PlanOf(open(t).Manifest())
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -13,10 +13,10 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors/all"
 	"github.com/sabot-stream/sabot/internal/plan"
-	"github.com/sabot-stream/sabot/internal/startup"
 	"github.com/sabot-stream/sabot/internal/testutil/runtest"
 	"github.com/sabot-stream/sabot/internal/testutil/servertest"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
@@ -106,7 +106,7 @@ func mirrorsOf(t testing.TB, manifest *pb.Manifest) *plan.Plan {
 	if manifest == nil {
 		return &plan.Plan{}
 	}
-	p, err := startup.CommittedPlan(manifest)
+	p, err := checkpoint.PlanOf(manifest)
 	if err != nil {
 		t.Fatal(err)
 	}
