@@ -216,8 +216,12 @@ func (m *member) serve(ctx context.Context) (end bool, err error) {
 		return false, err
 	case err == nil:
 		return true, nil // the coordinator has released the worker
-	case errors.Is(err, worker.ErrRefused): // a resnapshot may have changed the schema
+	case errors.Is(err, worker.ErrRefused):
 		m.close(ctx)
+		// Edits may follow each other faster than the worker opens their plans.
+		if now, _, readErr := m.host.store.Read(ctx); readErr != nil || now.Term != manifest.Term {
+			return false, err
+		}
 		return true, &graphMismatchError{err}
 	case errors.Is(err, ErrAborted), errors.Is(err, worker.ErrJobFailed), kind == base.Invalid, kind == base.Corrupt:
 		return true, err

@@ -1,15 +1,22 @@
 package clientviews
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"reflect"
+	"sync"
 	"testing"
+	"time"
 
 	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/base/workcount"
+	"github.com/sabot-stream/sabot/internal/node"
 	"github.com/sabot-stream/sabot/internal/plan"
+	"github.com/sabot-stream/sabot/internal/worker"
+	"github.com/sabot-stream/sabot/run"
 )
 
 func TestOnlyAnEditDecodesAPlan(t *testing.T) {
@@ -52,5 +59,36 @@ func TestEditsDoNotModifyTheSharedPlan(t *testing.T) {
 		if c.manifest().Fingerprint == before.Fingerprint {
 			t.Fatalf("%s has not changed the job", statement)
 		}
+	}
+}
+
+// refusal is a coordinator that has another plan than its worker.
+type refusal struct{ sent sync.Once }
+
+func (*refusal) Send(context.Context, *pb.FromWorker) error { return nil }
+func (*refusal) Close() error                               { return nil }
+
+func (r *refusal) Recv(ctx context.Context) (m *pb.ToWorker, _ error) {
+	r.sent.Do(func() { m = &pb.ToWorker{Message: &pb.ToWorker_Stop{Stop: &pb.Stop{Refused: true}}} })
+	if m == nil {
+		<-ctx.Done()
+	}
+	return m, ctx.Err()
+}
+
+// Each edit commits after the worker has read the plan, and before it registers.
+func TestAWorkerOutlastsEditsInQuickSuccession(t *testing.T) {
+	const edits = 3
+	c := startShop(t, takesViews+ownView).connect()
+	attempts := 0
+	connect := func(context.Context) (node.Conn, error) {
+		if attempts++; attempts <= edits {
+			c.do(fmt.Sprintf("create materialized view shop.v%d as select sum(cents) + %[1]d from orders", attempts))
+		}
+		return new(refusal), nil
+	}
+	err := run.Work(t.Context(), c.job(), c.options(nil), node.Membership{Connect: connect, UpgradeTimeout: time.Nanosecond})
+	if !errors.Is(err, worker.ErrRefused) || attempts <= edits {
+		t.Errorf("the worker has ended after %d attempts with %v, want only a refusal without an edit to end it", attempts, err)
 	}
 }
