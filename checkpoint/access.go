@@ -92,7 +92,7 @@ func retainedSegments(manifest *pb.Manifest) iter.Seq[*pb.Reference] {
 				}
 			}
 		}
-		frozen := &pb.Manifest{Stages: frozenStages(manifest)}
+		frozen := &pb.Manifest{Stages: heldStages(manifest)}
 		for _, s := range manifest.Suspended {
 			if s.Source != nil {
 				frozen.Sources = append(frozen.Sources, s.Source)

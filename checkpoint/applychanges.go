@@ -16,8 +16,8 @@ import (
 func applyAll(manifest *pb.Manifest, all []*applier) {
 	index := newObjectIndex(manifest)
 	unshareOperators(manifest, all)
-	partial := slices.ContainsFunc(all, func(f *applier) bool { return f.r.Partial || f.showsDifferingTwins() })
-	holdViews(manifest, partial)
+	unfinished := unfinishedInputOf(all)
+	holdViews(manifest, unfinished)
 	copies := copiesBySink(manifest)
 	ended := !slices.ContainsFunc(manifest.Sources, (*pb.Source).GetLive)
 	for _, f := range all {
@@ -35,7 +35,7 @@ func applyAll(manifest *pb.Manifest, all []*applier) {
 		f.applyBackfills()
 		ended = ended && f.r.Ended
 	}
-	applyViewLogs(manifest, all, partial)
+	applyViewLogs(manifest, all, unfinished)
 	// A source's watermark must be derived from the splits of all groups as of the same barrier.
 	for _, src := range manifest.Sources {
 		inheritWatermarks(src)
@@ -45,15 +45,15 @@ func applyAll(manifest *pb.Manifest, all []*applier) {
 	recordCaughtUp(manifest, all)
 	manifest.Ended = manifest.Ended || ended
 	behind := slices.ContainsFunc(all, func(f *applier) bool { return f.r.Behind })
-	settleBuild(manifest, all, partial, behind)
-	settleFill(manifest, all, partial)
-	holdCopies(manifest, copies, partial)
-	closeOutputs(manifest, all, partial)
+	settleBuild(manifest, all, unfinished, behind)
+	releaseViews(manifest, unfinished)
+	holdCopies(manifest, copies, unfinished)
+	closeOutputs(manifest, all, unfinished)
 	for _, f := range all {
 		f.applySweep()
 	}
 	manifest.Epoch, manifest.Checkpointed = all[0].r.Snapshot, true
-	settleFailures(manifest, partial, behind)
+	settleFailures(manifest, unfinished, behind)
 	// Objects are renumbered last, when every reference is in place.
 	dropUnreferenced(manifest)
 }
@@ -230,7 +230,7 @@ func (f *applier) applyOutputs() {
 
 // closeOutputs runs after all reports are applied, because any group may have published the
 // predecessor of an output.
-func closeOutputs(manifest *pb.Manifest, all []*applier, partial bool) {
+func closeOutputs(manifest *pb.Manifest, all []*applier, u unfinishedInput) {
 	requests := map[outputID][]*pb.ReportOutput{}
 	for _, f := range all {
 		for _, ro := range f.r.Outputs {
@@ -242,7 +242,7 @@ func closeOutputs(manifest *pb.Manifest, all []*applier, partial bool) {
 		if o.JobWide && manifest.Ended {
 			o.Closed = true
 		}
-		incomplete := partial || Building(manifest, o.Sink) // a build counts as one transaction
+		incomplete := u.holds(o.Sink) || Building(manifest, o.Sink) // a build counts as one transaction
 		for _, ro := range requests[outputID{o.Sink, o.Range, o.Number}] {
 			splitsTransaction := incomplete && o.JobWide && !ro.Divisible
 			switch {

@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/rows/rowkey"
 )
@@ -18,11 +17,6 @@ import (
 // Building reports whether the operator of a view, an index or a sink has yet to catch up after an edit.
 func Building(manifest *pb.Manifest, operator string) bool {
 	return slices.Contains(manifest.GetBuild().GetResults(), operator)
-}
-
-// ReplacedViewOf returns the rows that readers see while a view is being built, or nil if it is new.
-func ReplacedViewOf(manifest *pb.Manifest, name string) *pb.ReplacedView {
-	return find(manifest.GetBuild().GetReplaced(), func(v *pb.ReplacedView) bool { return v.Name == name })
 }
 
 // BackfillOf returns the progress of a backfill operator, or nil if it has replayed all rows.
@@ -50,53 +44,6 @@ func Unreplayed(manifest *pb.Manifest, operator string, within []rowkey.Range) (
 		}
 	}
 	return left
-}
-
-// ReplaceView returns the rows of a view that readers of the manifest see, or nil if they see none.
-// node is its operator as JSON.
-func ReplaceView(manifest *pb.Manifest, name string, node []byte, t *pb.Table,
-	omitted connectors.Omission) *pb.ReplacedView {
-	partitions, err := ViewPartitions(manifest, t.Stage)
-	if err != nil || manifest.ViewsEmpty {
-		return nil
-	}
-	v := &pb.ReplacedView{Name: name, Node: node, Table: t, Epoch: manifest.Epoch, CommittedUs: manifest.CommittedUs}
-	v.Omitted = EncodeOmission(omitted)
-	v.Id = RecordOf(manifest, t.Operator).GetId()
-	if manifest.Held != nil {
-		v.Epoch, v.CommittedUs = manifest.Held.Epoch, manifest.Held.CommittedUs
-	}
-	v.Stage = stageWith(t.Stage, partitions, func(table string) bool { return table == SegmentTable(t) })
-	return v
-}
-
-// stageWith returns a stage with only the hash ranges of partitions, and the references of some tables.
-func stageWith(id uint32, partitions []*pb.Partition, keeps func(table string) bool) *pb.Stage {
-	st := &pb.Stage{Id: id}
-	for _, p := range partitions {
-		part := &pb.Partition{Lo: p.Lo, Hi: p.Hi}
-		for _, r := range p.Refs {
-			if keeps(r.Table) {
-				part.Refs = append(part.Refs, CopyReference(r))
-			}
-		}
-		st.Partitions = append(st.Partitions, part)
-	}
-	return st
-}
-
-// frozenStages returns the references that only readers of views use.
-func frozenStages(manifest *pb.Manifest) []*pb.Stage {
-	stages := slices.Clone(manifest.Held.GetStages())
-	for _, v := range manifest.Build.GetReplaced() {
-		stages = append(stages, v.Stage)
-	}
-	for _, r := range manifest.Results {
-		if st := r.Failure.GetRows().GetStage(); st != nil {
-			stages = append(stages, st)
-		}
-	}
-	return stages
 }
 
 // applyBackfills removes the ranges that a report has replayed.
@@ -127,7 +74,7 @@ func subtract(ranges []*pb.HashRange, cut *pb.HashRange) (left []*pb.HashRange) 
 // settleBuild ends each swap at the first checkpoint at which its results are complete, and the
 // build once nothing is left. Inside a source transaction, results may lack rows although every
 // source has caught up before.
-func settleBuild(manifest *pb.Manifest, all []*applier, partial, behind bool) {
+func settleBuild(manifest *pb.Manifest, all []*applier, u unfinishedInput, behind bool) {
 	b := manifest.Build
 	if b == nil {
 		return
@@ -143,9 +90,10 @@ func settleBuild(manifest *pb.Manifest, all []*applier, partial, behind bool) {
 		}
 	}
 	// The failures of a result count when its swap ends, so it must first read any repair that is waiting.
-	settleSwaps(manifest, partial || (behind && holdsFailures(manifest)), isBehind)
+	awaitsRepair := behind && holdsFailures(manifest)
+	settleSwaps(manifest, func(result string) bool { return awaitsRepair || u.holds(result) }, isBehind)
 	awaitsSources := len(b.Sources) > 0 && behind && !manifest.Ended
-	if len(b.Swaps)+len(b.Backfills) == 0 && !partial && !awaitsSources {
+	if len(b.Swaps)+len(b.Backfills) == 0 && !u.inTransaction && !awaitsSources {
 		manifest.Build = nil
 	}
 }
@@ -242,18 +190,16 @@ func DescribeBuild(manifest *pb.Manifest, operator string) string {
 // BuildSummary describes the results that are being built.
 type BuildSummary struct {
 	Results  []string `json:"results"`  // the users' names of the views and sinks
-	Progress string   `json:"progress"` // as from DescribeBuild or DescribeFill
+	Progress string   `json:"progress"` // as from DescribeWait
 }
 
 // SummarizeBuild returns nil unless some results are being built.
 func SummarizeBuild(manifest *pb.Manifest) *BuildSummary {
 	operators, progress := slices.Clone(manifest.GetBuild().GetResults()), DescribeBuild(manifest, WholeBuild)
-	if Filling(manifest) {
-		progress = DescribeFill(manifest)
-		for _, t := range manifest.Tables {
-			if t.Kind == ViewKind && !slices.Contains(operators, t.Operator) {
-				operators = append(operators, t.Operator)
-			}
+	for _, r := range manifest.Results {
+		if isFilling(r) && !Building(manifest, r.Operator) {
+			operators = append(operators, r.Operator)
+			progress = DescribeWait(manifest, r)
 		}
 	}
 	if len(operators) == 0 {

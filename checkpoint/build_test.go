@@ -5,13 +5,13 @@ import (
 	"testing"
 
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/plan"
 )
 
 func TestABuildEndsWhenItsResultsAreComplete(t *testing.T) {
 	manifest := twoGroups()
-	table := &pb.Table{Name: "t", Kind: ViewKind, Stage: 1}
+	manifest.Tables = []*pb.Table{{Name: "t", Operator: "v.view", Kind: ViewKind, Stage: 1}}
+	manifest.Results = []*pb.Result{{Operator: "v.view"}}
 	commit := func(edit func(a, b *pb.Report)) {
 		t.Helper()
 		a, b := nextReports(manifest)
@@ -19,11 +19,12 @@ func TestABuildEndsWhenItsResultsAreComplete(t *testing.T) {
 		mustApply(t, manifest, a, b)
 	}
 	commit(func(_, _ *pb.Report) {})
-	earlier := ReplaceView(manifest, "v", nil, table, connectors.Omission{})
+	earlier := currentRows(manifest, manifest.Results[0])
+	manifest.Results[0].Rows = earlier
 	pack := manifest.Objects[earlier.Stage.Partitions[0].Refs[0].Object].Key
 	manifest.Stages[0].Partitions[0].Refs, manifest.Stages[0].Partitions[1].Refs = nil, nil
 	manifest.Build = &pb.Build{Results: []string{"v.view", "keyed"}, Sources: []string{"src"},
-		Backfills: []*pb.Backfill{NewBackfill("replay")}, Replaced: []*pb.ReplacedView{earlier}}
+		Backfills: []*pb.Backfill{NewBackfill("replay")}}
 	Replace(manifest, "keyed", []byte("schema"), true)
 	output := manifest.Outputs[len(manifest.Outputs)-1]
 	replays := func(lo, hi uint64) []*pb.Backfill {
@@ -72,30 +73,35 @@ func TestEachResultSwapsWithItsReaders(t *testing.T) {
 
 	manifest := twoGroups()
 	manifest.Build = &pb.Build{Results: []string{"quick", "changed", "reader", "slow"}, Sources: []string{"src", "other"},
-		Whole: []string{"src"}, Backfills: []*pb.Backfill{NewBackfill("replay")},
-		Replaced: []*pb.ReplacedView{{Name: "quick", Stage: &pb.Stage{}}, {Name: "changed", Stage: &pb.Stage{}}}}
+		Whole: []string{"src"}, Backfills: []*pb.Backfill{NewBackfill("replay")}}
+	manifest.Tables = []*pb.Table{{Name: "quick", Operator: "quick", Kind: ViewKind, Stage: 1}}
 	RecordResults(manifest, p)
 	PlanSwaps(manifest, p)
 	replayed := []*pb.Backfill{NewBackfill("replay")}
 	for _, step := range []struct {
 		behind, differing []string
 		replayed          []*pb.Backfill
-		want              string // the results that are left, the replaced views, and whether views are held
+		want              string // the results that are left, the views without rows, and whether a transaction is open
 	}{
-		{behind: []string{"src", "other"}, want: "[quick changed reader slow] 2 false"},
-		{behind: []string{"other"}, differing: []string{"src"}, want: "[quick changed reader slow] 2 false"},
-		{behind: []string{"other"}, want: "[changed reader slow] 1 false"},
+		{behind: []string{"src", "other"}, want: "[quick changed reader slow] 4 false"},
+		{behind: []string{"other"}, differing: []string{"src"}, want: "[quick changed reader slow] 4 false"},
+		{behind: []string{"other"}, want: "[changed reader slow] 3 false"},
 		// The group has yet to learn that a visible view reads this source.
-		{behind: []string{"other"}, differing: []string{"src"}, replayed: replayed, want: "[changed reader slow] 1 true"},
-		{behind: []string{"other", "src"}, want: "[slow] 0 false"},
+		{behind: []string{"other"}, differing: []string{"src"}, replayed: replayed, want: "[changed reader slow] 3 true"},
+		{behind: []string{"other", "src"}, want: "[slow] 1 false"},
 		{want: "[] 0 false"},
 	} {
 		a, b := nextReports(manifest)
 		a.Behind, a.BehindSources, a.DifferingTwins = step.behind != nil, step.behind, step.differing
 		b.Backfills = step.replayed
 		mustApply(t, manifest, a, b)
-		build := manifest.Build
-		if got := fmt.Sprint(build.GetResults(), len(build.GetReplaced()), manifest.Held != nil); got != step.want {
+		empty := 0
+		for _, r := range manifest.Results {
+			if LacksRows(r) {
+				empty++
+			}
+		}
+		if got := fmt.Sprint(manifest.Build.GetResults(), empty, manifest.Transaction != nil); got != step.want {
 			t.Fatalf("got %s, want %s", got, step.want)
 		}
 	}

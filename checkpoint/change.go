@@ -25,6 +25,9 @@ type Change struct {
 	// Kept has the names of the tables that keep their rows. Any other table starts empty, even
 	// under an old name.
 	Kept map[string]bool
+	// Replaced has the LastRows that readers get from the views of Build, by operator.
+	Replaced map[string]*pb.HeldRows
+	Damaged  bool // held rows may be unreadable, and are dropped
 }
 
 // Changed returns the manifest that gives a job a new plan. It starts a new term and restarts
@@ -37,12 +40,10 @@ func Changed(old *pb.Manifest, c Change) *pb.Manifest {
 	manifest.Sources, manifest.Stages, manifest.Tables, manifest.Operators, manifest.Outputs =
 		c.Sources, c.Stages, c.Tables, c.Operators, c.Outputs
 	manifest.Suspended, manifest.Destinations, manifest.Build = c.Suspended, c.Destinations, c.Build
-	if manifest.Held != nil { // the held rows may not fit the new plan
-		manifest.Held.Stages = nil
-	}
 	manifest = proto.CloneOf(manifest) // objects are renumbered below
 	forgetOperators(manifest.History)
 	endResults(old, manifest, c.Kept)
+	carryRows(manifest, c)
 	endReplacedLogs(manifest, c.Kept)
 	for _, t := range manifest.Tables {
 		if slices.Contains(c.Renamed, t.Name) { // a subscriber's rows have the old columns

@@ -69,6 +69,8 @@
 //     later one names it again.
 //   - The log of a view contains every change after its first checkpoint, and shows none before its
 //     source transaction is complete. Rows that change other than by a checkpoint get a new log.
+//   - Once a view can be read, no checkpoint or edit takes its rows away; see pb.HeldRows. All views
+//     that serve show the same checkpoint.
 //   - A pin is committed before its copy is written, and removed before the copy is deleted.
 //
 // # Damage

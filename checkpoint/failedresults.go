@@ -1,7 +1,6 @@
 package checkpoint
 
 import (
-	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
@@ -59,8 +58,8 @@ func FailedResults(manifest *pb.Manifest) (failed []*pb.Result) {
 	return failed
 }
 
-// Failed returns the record that a result of the manifest's plan has after a failure, which it
-// completes with the rows that readers see. These refer to the objects of the manifest.
+// Failed returns the record that a result of the manifest's plan has after a failure, with the
+// rows that readers see. These refer to the objects of the manifest.
 func Failed(manifest *pb.Manifest, p *plan.Plan, n *plan.Node, failure *pb.ResultFailure, now time.Time) *pb.Result {
 	r := proto.CloneOf(RecordOf(manifest, n.Name))
 	r.Failure = failure
@@ -69,19 +68,9 @@ func Failed(manifest *pb.Manifest, p *plan.Plan, n *plan.Node, failure *pb.Resul
 	}
 	r.Failures++
 	r.FailedUs = now.UnixMicro()
-	if n.View == nil {
-		return r
-	}
-	node, _ := json.Marshal(n) // a manifest has it as JSON
-	table := find(manifest.Tables, func(t *pb.Table) bool { return t.Operator == n.Name })
-	if Building(manifest, n.Name) {
-		failure.Rows = ReplacedViewOf(manifest, r.Name)
-	} else {
-		omitted, _ := OmissionsOf(manifest, p).From(n)
-		failure.Rows = ReplaceView(manifest, r.Name, node, table, omitted)
-	}
-	if failure.Rows == nil { // readers still need its columns
-		failure.Rows = &pb.ReplacedView{Name: r.Name, Node: node, Table: table, Id: r.Id}
+	if n.View != nil {
+		r.Rows = LastRows(manifest, p, n) // even without rows, readers need its columns
+		r.Awaits, r.Indexes = nil, nil
 	}
 	return r
 }
@@ -110,7 +99,7 @@ func RecordFailures(manifest, last *pb.Manifest, failed []*pb.Result) {
 	objects := newObjectIndex(manifest)
 	for _, r := range failed {
 		r = proto.CloneOf(r)
-		rows := r.Failure.Rows
+		rows := r.Rows
 		for _, p := range rows.GetStage().GetPartitions() {
 			for _, ref := range p.Refs {
 				ref.Object = objects.intern(last.Objects[ref.Object])
@@ -127,8 +116,8 @@ func RecordFailures(manifest, last *pb.Manifest, failed []*pb.Result) {
 		if again.Failure.GetError() == r.Failure.Error { // a mirror still sets its table aside for this error
 			again.Failure = r.Failure
 		}
-		if rows.GetStage() != nil && Building(manifest, again.Operator) && ReplacedViewOf(manifest, r.Name) == nil {
-			manifest.Build.Replaced = append(manifest.Build.Replaced, rows)
+		if rows.GetStage() != nil && Building(manifest, again.Operator) && LacksRows(again) {
+			again.Rows = rows
 		}
 	}
 	dropUnreferenced(manifest)

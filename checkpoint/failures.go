@@ -147,17 +147,20 @@ func holdsFailures(manifest *pb.Manifest) bool {
 }
 
 // settleFailures runs after the reports of a checkpoint have been applied.
-func settleFailures(manifest *pb.Manifest, partial, behind bool) {
-	if !partial {
-		for _, o := range manifest.Operators {
+func settleFailures(manifest *pb.Manifest, u unfinishedInput, behind bool) {
+	isSettled := !u.inTransaction
+	for _, o := range manifest.Operators {
+		if !u.holds(o.Name) {
 			commitChanges(o, manifest.Epoch)
 			commitInherited(o, manifest.Epoch)
+		} else if len(o.Failures.GetChanges()) > 0 { // the rest of a copy may cancel them
+			isSettled = false
 		}
 	}
 	// A job that is behind may be about to read the repair, or the partners of its rows in another input.
 	held := HeldSections(manifest)
 	waits := behind && !manifest.Ended
-	if !partial && (!waits || held >= maxHeldBehind) {
+	if isSettled && (!waits || held >= maxHeldBehind) {
 		releaseFailures(manifest)
 	}
 	manifest.FailuresAwaitSources = waits && HeldSections(manifest) > 0

@@ -56,7 +56,7 @@ func (f Flow) Waves() [][]uint32 {
 // Settled reports whether every input of every stage has reached the watermark of its feed. Inside
 // a source transaction, lookups hold watermarks back, and no checkpoint can change that without input.
 func (f Flow) Settled(manifest *pb.Manifest) bool {
-	if manifest.Held != nil {
+	if manifest.Transaction != nil {
 		return true
 	}
 	for _, st := range manifest.Stages {

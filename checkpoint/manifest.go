@@ -17,7 +17,7 @@ import (
 // Format is the format of the manifests that this package writes. It stands for everything that a
 // manifest contains or refers to, such as plans, positions and state. Raise it for any change that
 // the previous release would misread.
-const Format = 17
+const Format = 18
 
 // oldestFormat is the lowest format that this package reads. Builds before 0.1 wrote the lower ones.
 const oldestFormat = 16
@@ -79,7 +79,7 @@ func DecodeManifest(b []byte) (*pb.Manifest, error) {
 	// format before decoding, because protobuf silently accepts fields that it does not know.
 	switch f := binary.LittleEndian.Uint32(b[8:]); {
 	case f < oldestFormat:
-		return nil, base.WithKind(base.Invalid, &obsoleteError{format: f})
+		return nil, base.WithKind(base.Invalid, &obsoleteError{format: f, oldest: oldestFormat})
 	case f > Format:
 		return nil, base.WithKind(base.Invalid, fmt.Errorf(
 			"it was written by a newer Sabot (format %d; this one reads up to %d): upgrade",
@@ -92,6 +92,9 @@ func DecodeManifest(b []byte) (*pb.Manifest, error) {
 	manifest := new(pb.Manifest)
 	if err := proto.Unmarshal(body, manifest); err != nil {
 		return corrupt("%v", err)
+	}
+	if holdsViewsAsBefore(manifest) {
+		return nil, base.WithKind(base.Invalid, &obsoleteError{format: manifest.Format, oldest: heldRowsFormat})
 	}
 	// Callers follow object indexes without checking them, so an intact encoding is not enough.
 	if err := Validate(manifest); err != nil {

@@ -37,7 +37,7 @@ func SizeOf(o *pb.Output) (rows, bytes int64) {
 // publishes open outputs under new ids, which would repeat rows from before the savepoint.
 func closeMerging(manifest *pb.Manifest) {
 	for _, o := range manifest.Outputs {
-		inTransaction := manifest.Held != nil || Building(manifest, o.Sink) || o.Copying
+		inTransaction := manifest.Transaction != nil || Building(manifest, o.Sink) || o.Copying
 		if Merging(o) && !(o.JobWide && inTransaction) {
 			o.Closed = true
 		}

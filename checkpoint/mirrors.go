@@ -37,7 +37,7 @@ func copiesBySink(manifest *pb.Manifest) map[string]pb.TableCopy {
 // holdCopies marks the outputs that must stay open for a copy, and closes those whose copy this
 // checkpoint has completed, regardless of their age. before is the result of copiesBySink for the
 // previous checkpoint.
-func holdCopies(manifest *pb.Manifest, before map[string]pb.TableCopy, partial bool) {
+func holdCopies(manifest *pb.Manifest, before map[string]pb.TableCopy, u unfinishedInput) {
 	copies := copiesBySink(manifest)
 	for _, o := range manifest.Outputs {
 		if o.Closed {
@@ -50,8 +50,9 @@ func holdCopies(manifest *pb.Manifest, before map[string]pb.TableCopy, partial b
 			_, bytes := SizeOf(o)
 			o.Copying = bytes < firstCopyPart
 		default:
+			o.Copying = o.JobWide && u.awaits[o.Sink] != nil
 			// Inside a source transaction, the output closes like any other once that has ended.
-			o.Copying, o.Closed = false, before[o.Sink] != pb.TableCopy_COPIED && !partial
+			o.Closed = before[o.Sink] != pb.TableCopy_COPIED && !u.inTransaction
 		}
 	}
 }

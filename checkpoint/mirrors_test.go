@@ -28,7 +28,7 @@ func TestAnOutputWaitsForItsCopy(t *testing.T) {
 			manifest := &pb.Manifest{Sources: []*pb.Source{{Name: "shop.a", Splits: []*pb.Split{split}}}, Outputs: []*pb.Output{own, other}}
 			before := copiesBySink(manifest)
 			split.Copy = copyAfter(split.Copy, c.copying)
-			holdCopies(manifest, before, c.partial)
+			holdCopies(manifest, before, unfinishedInput{inTransaction: c.partial})
 			if own.Copying != c.held || own.Closed != c.closed || other.Copying || other.Closed {
 				t.Errorf("the outputs are %v", manifest.Outputs)
 			}

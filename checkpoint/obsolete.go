@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"google.golang.org/protobuf/proto"
 
@@ -11,14 +12,26 @@ import (
 	"github.com/sabot-stream/sabot/internal/base"
 )
 
-// obsoleteError is the error for an intact manifest whose format is below oldestFormat.
-type obsoleteError struct{ format uint32 }
+// obsoleteError is the error for an intact manifest whose format is too old.
+type obsoleteError struct{ format, oldest uint32 }
 
 func (e *obsoleteError) Error() string {
 	return fmt.Sprintf("it was written by a build of Sabot from before 0.1, whose state and savepoints this version "+
 		"cannot read (format %d; this one reads from %d on). Start the job once with --fresh, which discards them, "+
 		"reads the input again, and asks before it deletes the job's output. To keep all that, give the job "+
-		"another --bucket and output", e.format, oldestFormat)
+		"another --bucket and output", e.format, e.oldest)
+}
+
+// heldRowsFormat is the first format with Result.Rows.
+const heldRowsFormat = 18
+
+// holdsViewsAsBefore reports whether a manifest keeps rows for readers in fields that no longer exist.
+func holdsViewsAsBefore(manifest *pb.Manifest) bool {
+	if manifest.Format >= heldRowsFormat || manifest.Format < oldestFormat {
+		return false
+	}
+	hasFailedView := slices.ContainsFunc(manifest.Results, func(r *pb.Result) bool { return hasFailed(r) && !r.Sink })
+	return hasFailedView || manifest.Transaction != nil || manifest.Build != nil || len(manifest.Copying) > 0
 }
 
 func isObsolete(err error) bool {

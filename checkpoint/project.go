@@ -14,7 +14,7 @@ func Project(manifest *pb.Manifest, group uint32) *pb.Manifest {
 	s := &projection{manifest: manifest, group: group, out: shallow(manifest)}
 	s.out.Plan, s.out.Tables, s.out.Pins, s.out.Objects = nil, nil, nil, nil
 	s.out.Described, s.out.History, s.out.Suspended = nil, nil, nil
-	s.out.Incidents, s.out.Latest, s.out.Destinations, s.out.Held = nil, nil, nil, nil
+	s.out.Incidents, s.out.Latest, s.out.Destinations, s.out.Transaction = nil, nil, nil, nil
 	s.out.Definition, s.out.Results = nil, nil
 	if manifest.Instance != nil {
 		s.out.Instance = &pb.Instance{Id: manifest.Instance.Id}
@@ -22,7 +22,7 @@ func Project(manifest *pb.Manifest, group uint32) *pb.Manifest {
 	s.out.Congested = Congested(manifest)
 	if manifest.Build != nil {
 		s.out.Build = shallow(manifest.Build)
-		s.out.Build.Replaced, s.out.Build.Swaps = nil, nil
+		s.out.Build.Swaps = nil
 	}
 	s.index = newObjectIndex(s.out)
 	s.sources()

@@ -41,10 +41,10 @@ func RecordResults(manifest *pb.Manifest, p *plan.Plan) {
 			continue
 		}
 		r := known[n.Name]
-		if r == nil {
+		if r.GetId() == 0 {
 			// A clone counts its terms from 1 again, but has another run.
 			id := xxh3.HashString(fmt.Sprint(manifest.Run, "/", manifest.Term, "/", n.Name))
-			r = &pb.Result{Id: id, Name: name, Operator: n.Name, Sink: n.Sink != nil}
+			r = &pb.Result{Id: id, Name: name, Operator: n.Name, Sink: n.Sink != nil, Rows: r.GetRows()}
 		}
 		if r.Name != name { // a subscriber of this name has had the rows of another view
 			refuseEarlierCursors(manifest, n.Name)
@@ -52,6 +52,7 @@ func RecordResults(manifest *pb.Manifest, p *plan.Plan) {
 		}
 		manifest.Results = append(manifest.Results, r)
 	}
+	recordViews(manifest, p)
 	for _, m := range p.Mirrors {
 		for _, t := range m.Tables {
 			if !t.Dropped && !t.IsOnDemand() {

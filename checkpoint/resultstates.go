@@ -22,20 +22,18 @@ type ResultSummary struct {
 	Kind     string      `json:"kind"` // view or sink
 	Name     string      `json:"name"`
 	State    ResultState `json:"state"`
-	Progress string      `json:"progress,omitempty"` // of a build, as from DescribeBuild or DescribeFill
+	Progress string      `json:"progress,omitempty"` // of a build, as from DescribeWait
 	Reason   string      `json:"reason,omitempty"`   // of a failure, as from FailureReason
 }
 
 // SummarizeResult describes a result of a manifest.
 func SummarizeResult(manifest *pb.Manifest, r *pb.Result) ResultSummary {
-	s := ResultSummary{Kind: KindOfResult(r), Name: r.Name, State: ResultServing}
+	s := ResultSummary{Kind: KindOfResult(r), Name: r.Name, State: ResultServing, Progress: DescribeWait(manifest, r)}
 	switch {
 	case hasFailed(r):
 		s.State, s.Reason = ResultFailed, FailureReason(r)
-	case Building(manifest, r.Operator):
-		s.State, s.Progress = ResultBuilding, DescribeBuild(manifest, r.Operator)
-	case !r.Sink && Filling(manifest):
-		s.State, s.Progress = ResultBuilding, DescribeFill(manifest)
+	case s.Progress != "":
+		s.State = ResultBuilding
 	}
 	return s
 }

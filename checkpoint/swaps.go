@@ -117,7 +117,7 @@ func swapOf(build *pb.Build, operator string) *pb.Swap {
 }
 
 // settleSwaps ends the swaps whose backfills are complete, and whose sources are not behind.
-func settleSwaps(manifest *pb.Manifest, partial bool, isBehind map[string]bool) {
+func settleSwaps(manifest *pb.Manifest, isHeld func(result string) bool, isBehind map[string]bool) {
 	build := manifest.Build
 	unfinished := map[string]*pb.Backfill{}
 	for _, b := range build.Backfills {
@@ -128,7 +128,7 @@ func settleSwaps(manifest *pb.Manifest, partial bool, isBehind map[string]bool) 
 		if slices.ContainsFunc(s.Sources, func(source string) bool { return isBehind[source] }) {
 			continue
 		}
-		isComplete := !partial
+		isComplete := !slices.ContainsFunc(s.Results, isHeld)
 		for _, name := range s.Backfills {
 			if b := unfinished[name]; b != nil {
 				b.Waits = false // the stored rows have all their columns
@@ -149,13 +149,8 @@ func settleSwaps(manifest *pb.Manifest, partial bool, isBehind map[string]bool) 
 func endSwap(manifest *pb.Manifest, s *pb.Swap) {
 	build := manifest.Build
 	for _, operator := range s.Results {
-		r := RecordOf(manifest, operator)
-		if r == nil { // an index
-			continue
-		}
-		r.Failures = 0
-		if !r.Sink {
-			build.Replaced = slices.DeleteFunc(build.Replaced, func(v *pb.ReplacedView) bool { return v.Name == r.Name })
+		if r := RecordOf(manifest, operator); r != nil { // an index has none
+			r.Failures = 0
 		}
 	}
 	build.Results = without(build.Results, s.Results)

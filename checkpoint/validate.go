@@ -113,9 +113,9 @@ func (v *validator) stages() error {
 }
 
 func (v *validator) held() error {
-	for _, st := range frozenStages(v.manifest) {
+	for _, st := range heldStages(v.manifest) {
 		if st == nil {
-			return errors.New("a replaced view has no partitions")
+			return errors.New("a held index has no partitions")
 		}
 		if err := v.partitions(st, false); err != nil {
 			return fmt.Errorf("held views of stage %d: %w", st.Id, err)

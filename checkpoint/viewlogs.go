@@ -24,13 +24,56 @@ func ViewLogOf(manifest *pb.Manifest, table string) *pb.ViewLog {
 	return find(manifest.ViewLogs, func(l *pb.ViewLog) bool { return l.Table == table })
 }
 
-// WholeEpoch returns the checkpoint whose rows the readers of views get: the last one between two
-// source transactions.
+// WholeEpoch returns the checkpoint whose rows the views that serve show: the last one between
+// two source transactions.
 func WholeEpoch(manifest *pb.Manifest) uint64 {
-	if manifest.Held != nil {
-		return manifest.Held.Epoch
+	if manifest.Transaction != nil {
+		return manifest.Transaction.Epoch
 	}
 	return manifest.Epoch
+}
+
+// heldTables returns the records of the views whose readers do not get their current rows, by table.
+func heldTables(manifest *pb.Manifest) map[string]*pb.Result {
+	held := map[string]*pb.Result{}
+	for _, r := range manifest.Results {
+		if r.Rows == nil || hasFailed(r) {
+			continue
+		}
+		if t := find(manifest.Tables, func(t *pb.Table) bool { return t.Operator == r.Operator }); t != nil {
+			held[t.Name] = r
+		}
+	}
+	return held
+}
+
+// isHeld reports whether the table of a view may contain changes that its readers have not seen.
+func isHeld(manifest *pb.Manifest, table string) bool {
+	t := find(manifest.Tables, func(t *pb.Table) bool { return t.Name == table })
+	return manifest.Transaction != nil || RecordOf(manifest, t.GetOperator()).GetRows() != nil
+}
+
+// HasSkipped reports whether the view of a log was behind the other views at a checkpoint.
+func HasSkipped(l *pb.ViewLog, checkpoint uint64) bool {
+	for _, r := range l.Skipped {
+		if r.First <= checkpoint && checkpoint <= r.Last {
+			return true
+		}
+	}
+	return false
+}
+
+// maxSkipped limits ViewLog.Skipped. Merging two ranges only makes followers take a larger step.
+const maxSkipped = 16
+
+// skipUntil records that a view has kept the rows of one checkpoint at a later one.
+func skipUntil(l *pb.ViewLog, shown, checkpoint uint64) {
+	l.Skipped = slices.DeleteFunc(l.Skipped, func(r *pb.SnapshotRange) bool { return r.First > shown })
+	l.Skipped = append(l.Skipped, &pb.SnapshotRange{First: shown + 1, Last: checkpoint})
+	if len(l.Skipped) > maxSkipped {
+		l.Skipped[1].First = l.Skipped[0].First
+		l.Skipped = l.Skipped[1:]
+	}
 }
 
 // WholePieces returns the pieces of a log whose source transactions are complete. Readers must
@@ -67,7 +110,7 @@ func commitViewLogs(manifest *pb.Manifest) {
 				Term:       manifest.Term,
 				Epoch:      manifest.Epoch,
 				Since:      WholeEpoch(manifest),
-				Incomplete: manifest.Held != nil,
+				Incomplete: isHeld(manifest, t.Name),
 			})
 		}
 	}
@@ -148,7 +191,7 @@ func withoutHistory(manifest *pb.Manifest) *pb.Manifest {
 	c := proto.CloneOf(manifest)
 	for _, l := range c.ViewLogs {
 		l.Since, l.SinceUs = LastChange(l)
-		l.Pieces, l.Incomplete = nil, c.Held != nil
+		l.Pieces, l.Incomplete = nil, isHeld(c, l.Table)
 	}
 	dropUnreferenced(c)
 	return c
@@ -189,9 +232,10 @@ func (f *applier) checkLogs() error {
 
 // applyViewLogs adds the changes of a checkpoint to the logs. It must precede the update of
 // Manifest.Ended.
-func applyViewLogs(manifest *pb.Manifest, all []*applier, partial bool) {
+func applyViewLogs(manifest *pb.Manifest, all []*applier, u unfinishedInput) {
 	endUnservedLogs(manifest)
 	changed := changedTables(manifest, all)
+	held := heldTables(manifest)
 	for _, l := range manifest.ViewLogs {
 		// A merge indexes the committed pieces, which keep their places until they expire below.
 		historyUs := int64(0)
@@ -203,10 +247,15 @@ func applyViewLogs(manifest *pb.Manifest, all []*applier, partial bool) {
 			l.HistoryUs = historyUs
 		}
 		// A history must not lead back to a view that was still being built.
-		l.Incomplete = l.Incomplete || (changed[l.Table] && historyUs == 0) || manifest.ViewsEmpty
-		if !partial {
+		l.Incomplete = l.Incomplete || (changed[l.Table] && historyUs == 0) || LacksRows(held[l.Table])
+		switch r := held[l.Table]; {
+		case u.inTransaction: // a later checkpoint completes the pieces
+		case len(r.GetAwaits()) > 0:
+			skipUntil(l, r.Rows.Epoch, all[0].r.Snapshot)
+		default:
 			completeLog(l, all[0].r.Snapshot)
 			expireLog(l, manifest.CommittedUs)
+			l.Skipped = slices.DeleteFunc(l.Skipped, func(r *pb.SnapshotRange) bool { return r.Last < l.Since })
 		}
 	}
 }

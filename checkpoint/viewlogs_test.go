@@ -89,7 +89,7 @@ func TestLogShowsWholeTransactions(t *testing.T) {
 
 func TestHistoryBeginsWhenTheViewIsBuilt(t *testing.T) {
 	j := newLogged(t, time.Hour)
-	j.manifest.ViewsEmpty = true
+	j.manifest.Results = []*pb.Result{{Rows: &pb.HeldRows{}}}
 	j.checkpoint(partial)
 	j.checkpoint(nil)
 	j.want(2, "")

@@ -1,13 +1,11 @@
 package checkpoint
 
 import (
-	"fmt"
 	"slices"
 
 	"google.golang.org/protobuf/proto"
 
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/plan"
 )
 
@@ -27,46 +25,6 @@ func SegmentTable(t *pb.Table) string {
 		return t.Groups.Table.GetName()
 	}
 	return t.Name
-}
-
-// holdViews runs before a checkpoint is applied. If the checkpoint is the first one inside a source
-// transaction, it keeps the current segments of all views and indexes for readers, until the
-// transaction is complete.
-//
-// Delaying the checkpoint instead would stall a job under backpressure.
-func holdViews(manifest *pb.Manifest, partial bool) {
-	if !partial {
-		manifest.Held = nil
-	}
-	if !partial || manifest.Held != nil {
-		return
-	}
-	manifest.Held = &pb.HeldViews{Epoch: manifest.Epoch, CommittedUs: manifest.CommittedUs}
-	isView, hasViews := map[string]bool{}, map[uint32]bool{}
-	for _, t := range manifest.Tables {
-		if IsPublished(t) {
-			isView[SegmentTable(t)], hasViews[t.Stage] = true, true
-		}
-	}
-	for _, st := range manifest.Stages {
-		if hasViews[st.Id] {
-			held := stageWith(st.Id, st.Partitions, func(table string) bool { return isView[table] })
-			manifest.Held.Stages = append(manifest.Held.Stages, held)
-		}
-	}
-}
-
-// ViewPartitions returns the partitions from which readers take the rows of a view. They reflect whole
-// source transactions. If the manifest has no such rows, the error is of kind Retry.
-func ViewPartitions(manifest *pb.Manifest, stage uint32) ([]*pb.Partition, error) {
-	if manifest.Held == nil {
-		return StageOf(manifest, stage).GetPartitions(), nil
-	}
-	if st := find(manifest.Held.Stages, func(s *pb.Stage) bool { return s.Id == stage }); st != nil {
-		return st.Partitions, nil
-	}
-	return nil, base.WithKind(base.Retry, fmt.Errorf("job %s was changed in the middle of a source transaction: "+
-		"its views can be read once it has committed the rest", manifest.Job))
 }
 
 // InPlaceTerm returns the term of a view that has one stored row for each key, without a suffix. An update then

@@ -76,7 +76,7 @@ func Invoke(ctx context.Context, job *sabot.Job, o Options) (Result, error) {
 		res.End, err = InvocationBusy, nil
 	case err == nil && res.Finished:
 		res.End, res.sync = InvocationFinished, fresh.Completed(outcome.Manifest)
-	case err == nil && outcome.Manifest.GetHeld() != nil: // readers still see an earlier checkpoint
+	case err == nil && outcome.Manifest.GetTransaction() != nil: // readers still see an earlier checkpoint
 		res.sync.Waiting = "it is waiting for the rest of a source transaction"
 		res.End = InvocationIdle
 	case err == nil:

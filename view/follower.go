@@ -164,7 +164,8 @@ func (f *Follower) Whole() (checkpointNumber uint64, ok bool) {
 		checkpointNumber = max(checkpointNumber, t.cursor.Checkpoint)
 	}
 	if _, next, more := f.nextChange(); more {
-		return checkpointNumber, next > checkpointNumber
+		wasBehind := func(t *track) bool { return checkpoint.HasSkipped(t.log, checkpointNumber) }
+		return checkpointNumber, next > checkpointNumber && !slices.ContainsFunc(f.tracks, wasBehind)
 	}
 	return checkpoint.WholeEpoch(f.view.Manifest()), true
 }
@@ -267,7 +268,29 @@ func (f *Follower) bind() (err error) {
 		t.decoder = t.view.newLogDecoder(t.names())
 		t.openLog()
 	}
+	if err := f.checkLevel(); err != nil {
+		return err
+	}
 	f.bound = true
+	return nil
+}
+
+// checkLevel returns an error of kind Retry if one view is behind another, because it waits for the
+// copy of a table. Together, their rows would show a part of a transaction.
+func (f *Follower) checkLevel() error {
+	newest := uint64(0)
+	for _, t := range f.tracks {
+		if t.view.Earlier != nil {
+			newest = max(newest, t.view.Earlier.Checkpoint)
+		} else {
+			newest = max(newest, checkpoint.WholeEpoch(f.view.Manifest()))
+		}
+	}
+	for _, t := range f.tracks {
+		if t.view.Earlier != nil && t.view.Earlier.Checkpoint < newest {
+			return t.view.notBuilt()
+		}
+	}
 	return nil
 }
 

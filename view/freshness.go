@@ -46,7 +46,7 @@ type Freshness struct {
 func (v *View) Freshness(ctx context.Context) (Freshness, error) {
 	s := v.current()
 	f := Freshness{Job: s.manifest.Job, Checkpoint: s.manifest.Epoch, Committed: time.UnixMicro(s.manifest.CommittedUs)}
-	if held := s.manifest.Held; held != nil {
+	if held := s.manifest.Transaction; held != nil {
 		f.Checkpoint, f.Committed = held.Epoch, time.UnixMicro(held.CommittedUs)
 	}
 	if s.pin != nil {

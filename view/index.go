@@ -43,9 +43,9 @@ type IndexRange struct {
 }
 
 // Indexes returns the secondary indexes of the view, in the order of their names. It returns none while the
-// view is being built, or has failed.
+// definition of the view is being built, or has failed.
 func (m *Materialized) Indexes() (all []*Index) {
-	if m.Building != "" || m.Failure != "" {
+	if !m.hasOwnRows() {
 		return nil
 	}
 	visible := m.table.published.Visible()
@@ -58,8 +58,10 @@ func (m *Materialized) Indexes() (all []*Index) {
 			i := slices.IndexFunc(visible, func(c plan.PublishedColumn) bool { return c.Stored == o.Column })
 			x.By[k].Column, x.Fields = visible[i].Name, append(x.Fields, m.Schema.Field(i))
 		}
-		// An error means that the view cannot be read either, which its readers are told.
-		partitions, _ := checkpoint.ViewPartitions(m.snap.manifest, t.stage)
+		partitions := m.snap.partitions(t)
+		if m.held != nil {
+			partitions = m.held.Indexes[t.Operator].GetPartitions()
+		}
 		hash := uint64(rowkey.Hash32(rowkey.HashOf(x.streamKey())))
 		i := slices.IndexFunc(partitions, func(p *pb.Partition) bool { return p.Lo <= hash && hash < p.Hi })
 		if i >= 0 && !checkpoint.Building(m.snap.manifest, t.Operator) {

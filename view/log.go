@@ -23,12 +23,17 @@ func (m *Materialized) History() time.Duration { return m.table.published.Histor
 // QualifiedName returns the name of the view with that of its job, as in shop.totals.
 func (m *Materialized) QualifiedName() string { return m.snap.manifest.Job + "." + m.Name }
 
+// hasOwnRows reports whether readers get rows of the definition that the view has in the plan.
+func (m *Materialized) hasOwnRows() bool {
+	return m.held == nil || (m.held.Stage != nil && m.held.Earlier == nil)
+}
+
 // log returns the view's log. The error is of kind Retry if the view has no rows for readers yet.
 func (m *Materialized) log() (*pb.ViewLog, error) {
 	l := checkpoint.ViewLogOf(m.snap.manifest, m.table.Name)
 	// The table of an earlier definition has no log, but another view may have a table of that
 	// name.
-	if l == nil || m.table.replaced != nil || m.snap.manifest.ViewsEmpty {
+	if l == nil || !m.hasOwnRows() {
 		return nil, m.notBuilt()
 	}
 	return l, nil

@@ -56,9 +56,9 @@ type Materialized struct {
 	// that compute it.
 	StateWarnings []string
 	// Building says how far the view is built, as in "40% done", and is empty once it is complete.
-	// A view is built after an edit, before the first checkpoint of a run, and while a captured
-	// table is copied. Meanwhile it has the last rows from before the edit or the copy. If there
-	// are none, it cannot be read.
+	// A view is built after an edit, before the first checkpoint of a run, and while a table that it
+	// reads is copied. Meanwhile it has the last rows from before the edit or the copy. If there
+	// are none, it cannot be read. All other views that have not failed show the same checkpoint.
 	Building string
 	// Failure is the error for which the job has set the view aside, and is empty if there is none.
 	// It may quote rows of the view's input. The view then has its last rows. If there are none, it
@@ -70,6 +70,7 @@ type Materialized struct {
 	view  *View
 	snap  *version
 	table *table
+	held  *pb.HeldRows // nil if readers get the current rows of the table
 }
 
 // Earlier identifies the checkpoint whose rows a view has while it is being built, or has failed.
@@ -89,10 +90,10 @@ func (v *View) Materialized() ([]*Materialized, error) {
 func (v *View) materializedOf(s *version) (all []*Materialized, err error) {
 	sizes := checkpoint.TableSizes(s.manifest)
 	modifiers := sourceModifiers{}
-	ids := map[string]uint64{}
+	records := map[string]*pb.Result{}
 	for _, r := range s.manifest.Results {
 		if r.Failure == nil {
-			ids[r.Operator] = r.Id
+			records[r.Operator] = r
 		}
 	}
 	for _, t := range s.tables {
@@ -100,25 +101,14 @@ func (v *View) materializedOf(s *version) (all []*Materialized, err error) {
 			continue
 		}
 		m := &Materialized{Name: t.published.Name, Query: t.query, Comments: t.comments, view: v, snap: s}
-		m.ID, m.StateWarnings = ids[t.Operator], t.warnings
-		size := sizes[t.holder]
-		if checkpoint.Building(s.manifest, t.Operator) {
-			m.Building = checkpoint.DescribeBuild(s.manifest, t.Operator)
-		} else if checkpoint.Filling(s.manifest) {
-			m.Building, m.Earlier = checkpoint.DescribeFill(s.manifest), beforeCopy(s.manifest)
+		m.StateWarnings = t.warnings
+		m.Rows, m.Bytes = sizes[t.holder].Rows, sizes[t.holder].Bytes
+		m.Building = checkpoint.DescribeWait(s.manifest, records[t.Operator])
+		if err := m.chooseRows(records[t.Operator], t); err != nil {
+			return nil, err
 		}
-		if earlier := checkpoint.ReplacedViewOf(s.manifest, m.Name); earlier != nil {
-			if t, err = replacedTable(earlier); err != nil {
-				return nil, err
-			}
-			m.ID = earlier.Id
-			m.Earlier = &Earlier{earlier.Epoch, time.UnixMicro(earlier.CommittedUs), true}
-			size = checkpoint.TableSizes(&pb.Manifest{Stages: []*pb.Stage{earlier.Stage}})[t.holder]
-		}
-		m.Rows, m.Bytes = size.Rows, size.Bytes
-		m.TypeModifiers = modifiers.of(s.manifest, t)
-		m.JSONCollations = t.relation.JSONCollations
-		m.use(t)
+		m.TypeModifiers = modifiers.of(s.manifest, m.table)
+		m.JSONCollations = m.table.relation.JSONCollations
 		all = append(all, m)
 	}
 	if s.err != nil {
@@ -128,15 +118,31 @@ func (v *View) materializedOf(s *version) (all []*Materialized, err error) {
 	return append(all, failed...), err
 }
 
-// beforeCopy returns the checkpoint whose rows the views have while a table is copied, or nil.
-func beforeCopy(manifest *pb.Manifest) *Earlier {
-	switch held := manifest.Held; {
-	case manifest.ViewsEmpty:
-		return nil
-	case held != nil:
-		return &Earlier{Checkpoint: held.Epoch, Committed: time.UnixMicro(held.CommittedUs)}
+// chooseRows sets the fields of m that describe the rows which its record gives to readers. t is
+// the view's table in the plan, or nil if the view has failed.
+func (m *Materialized) chooseRows(r *pb.Result, t *table) (err error) {
+	m.ID = r.GetId()
+	m.held = r.GetRows()
+	if earlier := m.held.GetEarlier(); earlier != nil || t == nil {
+		if t, err = earlierTable(m.Name, earlier); err != nil {
+			return err
+		}
+		m.ID = earlier.Id
 	}
-	return &Earlier{Checkpoint: manifest.Epoch, Committed: time.UnixMicro(manifest.CommittedUs)}
+	m.use(t)
+	if stage := m.held.GetStage(); stage != nil {
+		size := checkpoint.TableSizes(&pb.Manifest{Stages: []*pb.Stage{stage}})[t.holder]
+		m.Rows, m.Bytes = size.Rows, size.Bytes
+	}
+	manifest := m.snap.manifest
+	switch {
+	case m.Building == "" && r.GetFailure() == nil: // it serves
+	case m.held == nil: // no checkpoint has a part of the copy yet
+		m.Earlier = &Earlier{Checkpoint: manifest.Epoch, Committed: time.UnixMicro(manifest.CommittedUs)}
+	case m.held.Stage != nil:
+		m.Earlier = &Earlier{m.held.Epoch, time.UnixMicro(m.held.CommittedUs), m.ID != r.Id}
+	}
+	return nil
 }
 
 // use sets the fields of m that describe its table.
@@ -191,12 +197,12 @@ func (m *Materialized) partitions() ([]*pb.Partition, error) {
 	case m.Failure != "" && m.Earlier == nil:
 		return nil, base.WithKind(base.Invalid, fmt.Errorf("view %q of job %s has failed before it was built: %s",
 			m.Name, m.snap.manifest.Job, m.Failure))
-	case m.table.replaced != nil:
-		return m.table.replaced.Stage.Partitions, nil
-	case m.Building != "" && m.Earlier == nil:
+	case m.held == nil:
+		return m.snap.partitions(m.table), nil
+	case m.held.Stage == nil:
 		return nil, m.notBuilt()
 	}
-	return checkpoint.ViewPartitions(m.snap.manifest, m.table.stage)
+	return m.held.Stage.Partitions, nil
 }
 
 // Covers reports whether another checkpoint's view has the definition of m, and no column that m

@@ -135,7 +135,7 @@ func (c storedCopy) indexOf(column arrow.Field) int {
 // that need it are being built.
 func (m *MirroredTable) isComplete(c storedCopy) bool {
 	manifest, source := m.snap.manifest, m.plan.Node(c.node.Normalize.Source)
-	if !manifest.Checkpointed || checkpoint.Filling(manifest) {
+	if !manifest.Checkpointed || slices.Contains(manifest.Copying, source.Name) {
 		return false
 	}
 	// An edit may have added the source for a sink that continues, and so is not built.
@@ -172,7 +172,7 @@ func (m *MirroredTable) choose(columns []arrow.Field) (storedCopy, error) {
 		case missing != nil: // another copy will have them
 		case !m.isComplete(c):
 			err = base.WithKind(base.Retry, fmt.Errorf("table %s is still being read for a view: %w", name, ErrIncomplete))
-		case m.snap.manifest.Held != nil: // the job keeps earlier rows only for its views
+		case m.snap.manifest.Transaction != nil: // the job keeps earlier rows only for its views
 			err = base.WithKind(base.Retry, fmt.Errorf("the job has applied only a part of a large transaction to "+
 				"table %s: %w", name, ErrIncomplete))
 		default:

@@ -133,7 +133,7 @@ func (p *Past) laterChanges(ctx context.Context, hold func(int64) error) (map[st
 func (p *Past) undo(ctx context.Context, later map[string]laterChange, columns []string,
 	yield func(arrow.RecordBatch, error) bool) error {
 	m := p.view
-	partitions, err := checkpoint.ViewPartitions(m.snap.manifest, m.table.stage)
+	partitions, err := m.partitions()
 	r, unknown := m.newRowReader(m.table, columns, yield)
 	if err := errors.Join(err, unknown); err != nil {
 		return err

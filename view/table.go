@@ -60,8 +60,6 @@ type table struct {
 	relation  plan.Relation          // of such a view
 	query     string                 // of such a view
 	warnings  []string               // of such a view: see Materialized.StateWarnings
-	// replaced is set if the table holds the earlier rows of a view that is being built.
-	replaced *pb.ReplacedView
 
 	index   *plan.IndexSpec // nil unless the table is an index
 	indexed string          // of such an index: the operator of its view
@@ -124,15 +122,14 @@ func withPublishedNames(spec *plan.ViewSpec, stored []arrow.Field) []arrow.Field
 	return fields
 }
 
-// replacedTable returns the table with the earlier rows of a view that is being built.
-func replacedTable(v *pb.ReplacedView) (*table, error) {
+// earlierTable returns the table of a view that the plan no longer has.
+func earlierTable(name string, v *pb.EarlierView) (*table, error) {
 	var n plan.Node
-	if err := json.Unmarshal(v.Node, &n); err != nil {
-		return nil, base.WithKind(base.Corrupt, fmt.Errorf("decode the earlier definition of view %q: %w", v.Name, err))
+	if err := json.Unmarshal(v.GetNode(), &n); err != nil {
+		return nil, base.WithKind(base.Corrupt, fmt.Errorf("decode the earlier definition of view %q: %w", name, err))
 	}
 	t, err := newTable(v.Table, &n, nil)
 	if err == nil {
-		t.replaced = v
 		t.Omitted = checkpoint.DecodeOmission(v.Omitted)
 	}
 	return t, err

@@ -288,7 +288,7 @@ func (x Incident_Kind) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Incident_Kind.Descriptor instead.
 func (Incident_Kind) EnumDescriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{22, 0}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{23, 0}
 }
 
 type Rejection_Cause int32
@@ -352,7 +352,7 @@ func (x Rejection_Cause) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Rejection_Cause.Descriptor instead.
 func (Rejection_Cause) EnumDescriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{88, 0}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{90, 0}
 }
 
 // Manifest is the body of CURRENT: the committed state of a job as of one epoch. See the documentation
@@ -414,8 +414,8 @@ type Manifest struct {
 	Latest         []*LatestRows `protobuf:"bytes,182,rep,name=latest,proto3" json:"latest,omitempty"`
 	Replay         *Replay       `protobuf:"bytes,80,opt,name=replay,proto3" json:"replay,omitempty"`
 	// Snapshots that a restore has undone. Their dead letters are void, since the input is read again.
-	Undone []*SnapshotRange `protobuf:"bytes,81,rep,name=undone,proto3" json:"undone,omitempty"`
-	Held   *HeldViews       `protobuf:"bytes,200,opt,name=held,proto3" json:"held,omitempty"` // set while the last checkpoint is inside a source transaction
+	Undone      []*SnapshotRange `protobuf:"bytes,81,rep,name=undone,proto3" json:"undone,omitempty"`
+	Transaction *OpenTransaction `protobuf:"bytes,200,opt,name=transaction,proto3" json:"transaction,omitempty"` // set while the last checkpoint is inside a source transaction
 	// Projections only: the sinks whose sources must pause. A worker lacks the outputs to derive them.
 	Congested []string `protobuf:"bytes,240,rep,name=congested,proto3" json:"congested,omitempty"`
 	// Failures are held back until the sources have caught up. A checkpoint must follow when they have.
@@ -427,13 +427,11 @@ type Manifest struct {
 	ViewLogs             []*ViewLog    `protobuf:"bytes,400,rep,name=view_logs,json=viewLogs,proto3" json:"view_logs,omitempty"` // one for each materialized view that readers can see
 	// If this is set, the stored manifest lacks the fields that Definition has. Unset in the copy for a pin,
 	// and until the first commit of a run, a restore or a clone.
-	Definition *DefinitionRef `protobuf:"bytes,420,opt,name=definition,proto3" json:"definition,omitempty"`
-	Build      *Build         `protobuf:"bytes,440,opt,name=build,proto3" json:"build,omitempty"` // unset: every result is complete
-	// The run has yet to commit a checkpoint that its views could show; see checkpoint.Filling.
-	ViewsEmpty    bool      `protobuf:"varint,95,opt,name=views_empty,json=viewsEmpty,proto3" json:"views_empty,omitempty"`
-	Copying       []string  `protobuf:"bytes,96,rep,name=copying,proto3" json:"copying,omitempty"`    // the captured tables whose snapshots the views wait for
-	Instance      *Instance `protobuf:"bytes,500,opt,name=instance,proto3" json:"instance,omitempty"` // unset until the first start of a clone
-	Results       []*Result `protobuf:"bytes,520,rep,name=results,proto3" json:"results,omitempty"`   // the views, the sinks and the tables of mirrors
+	Definition    *DefinitionRef `protobuf:"bytes,420,opt,name=definition,proto3" json:"definition,omitempty"`
+	Build         *Build         `protobuf:"bytes,440,opt,name=build,proto3" json:"build,omitempty"`       // unset: every result is complete
+	Copying       []string       `protobuf:"bytes,96,rep,name=copying,proto3" json:"copying,omitempty"`    // the sources whose rows are not a state of their tables; see ReportCopy
+	Instance      *Instance      `protobuf:"bytes,500,opt,name=instance,proto3" json:"instance,omitempty"` // unset until the first start of a clone
+	Results       []*Result      `protobuf:"bytes,520,rep,name=results,proto3" json:"results,omitempty"`   // the views, the sinks and the tables of mirrors
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -783,9 +781,9 @@ func (x *Manifest) GetUndone() []*SnapshotRange {
 	return nil
 }
 
-func (x *Manifest) GetHeld() *HeldViews {
+func (x *Manifest) GetTransaction() *OpenTransaction {
 	if x != nil {
-		return x.Held
+		return x.Transaction
 	}
 	return nil
 }
@@ -853,13 +851,6 @@ func (x *Manifest) GetBuild() *Build {
 	return nil
 }
 
-func (x *Manifest) GetViewsEmpty() bool {
-	if x != nil {
-		return x.ViewsEmpty
-	}
-	return false
-}
-
 func (x *Manifest) GetCopying() []string {
 	if x != nil {
 		return x.Copying
@@ -885,14 +876,20 @@ func (x *Manifest) GetResults() []*Result {
 type Result struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// It is assigned at the first start of a definition, and stays for as long as the rows are kept, under any name.
-	Id            uint64         `protobuf:"fixed64,1,opt,name=id,proto3" json:"id,omitempty"`
-	Name          string         `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`         // by which the user knows it
-	Operator      string         `protobuf:"bytes,3,opt,name=operator,proto3" json:"operator,omitempty"` // after a failure, the plan no longer has this operator
-	Sink          bool           `protobuf:"varint,4,opt,name=sink,proto3" json:"sink,omitempty"`
-	Failure       *ResultFailure `protobuf:"bytes,5,opt,name=failure,proto3" json:"failure,omitempty"`                    // unset: it is being built, or it serves
-	Failures      uint32         `protobuf:"varint,6,opt,name=failures,proto3" json:"failures,omitempty"`                 // recent ones, since it last completed a build
-	FailedUs      int64          `protobuf:"varint,7,opt,name=failed_us,json=failedUs,proto3" json:"failed_us,omitempty"` // when the last of them happened
-	Mirror        string         `protobuf:"bytes,8,opt,name=mirror,proto3" json:"mirror,omitempty"`                      // set if it is a table of this mirror
+	Id       uint64         `protobuf:"fixed64,1,opt,name=id,proto3" json:"id,omitempty"`
+	Name     string         `protobuf:"bytes,2,opt,name=name,proto3" json:"name,omitempty"`         // by which the user knows it
+	Operator string         `protobuf:"bytes,3,opt,name=operator,proto3" json:"operator,omitempty"` // after a failure, the plan no longer has this operator
+	Sink     bool           `protobuf:"varint,4,opt,name=sink,proto3" json:"sink,omitempty"`
+	Failure  *ResultFailure `protobuf:"bytes,5,opt,name=failure,proto3" json:"failure,omitempty"`                    // unset: it is being built, or it serves
+	Failures uint32         `protobuf:"varint,6,opt,name=failures,proto3" json:"failures,omitempty"`                 // recent ones, since it last completed a build
+	FailedUs int64          `protobuf:"varint,7,opt,name=failed_us,json=failedUs,proto3" json:"failed_us,omitempty"` // when the last of them happened
+	Mirror   string         `protobuf:"bytes,8,opt,name=mirror,proto3" json:"mirror,omitempty"`                      // set if it is a table of this mirror
+	// The time that operators have recently spent on it. Earlier time counts less; see checkpoint.RecordWork.
+	WorkSeconds float32 `protobuf:"fixed32,12,opt,name=work_seconds,json=workSeconds,proto3" json:"work_seconds,omitempty"`
+	// The remaining fields apply to views.
+	Rows          *HeldRows `protobuf:"bytes,9,opt,name=rows,proto3" json:"rows,omitempty"`        // what readers get; unset: the current rows of its table
+	Awaits        []string  `protobuf:"bytes,10,rep,name=awaits,proto3" json:"awaits,omitempty"`   // the sources in Manifest.copying that it reads
+	Indexes       []string  `protobuf:"bytes,11,rep,name=indexes,proto3" json:"indexes,omitempty"` // the operators of its indexes
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -983,6 +980,34 @@ func (x *Result) GetMirror() string {
 	return ""
 }
 
+func (x *Result) GetWorkSeconds() float32 {
+	if x != nil {
+		return x.WorkSeconds
+	}
+	return 0
+}
+
+func (x *Result) GetRows() *HeldRows {
+	if x != nil {
+		return x.Rows
+	}
+	return nil
+}
+
+func (x *Result) GetAwaits() []string {
+	if x != nil {
+		return x.Awaits
+	}
+	return nil
+}
+
+func (x *Result) GetIndexes() []string {
+	if x != nil {
+		return x.Indexes
+	}
+	return nil
+}
+
 // ResultFailure describes a result that the job has set aside.
 type ResultFailure struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -992,7 +1017,6 @@ type ResultFailure struct {
 	Definition string           `protobuf:"bytes,3,opt,name=definition,proto3" json:"definition,omitempty"`
 	Views      []string         `protobuf:"bytes,4,rep,name=views,proto3" json:"views,omitempty"`                   // the SQL views that the digest covers
 	MaxBad     float64          `protobuf:"fixed64,5,opt,name=max_bad,json=maxBad,proto3" json:"max_bad,omitempty"` // the limit on bad records at the time
-	Rows       *ReplacedView    `protobuf:"bytes,6,opt,name=rows,proto3" json:"rows,omitempty"`                     // views only: what readers see. It has no stage if the view has never served
 	Inputs     []*RequiredInput `protobuf:"bytes,7,rep,name=inputs,proto3" json:"inputs,omitempty"`
 	// Client views only: a new build may lack input that has expired meanwhile, so someone must ask for it.
 	LosesInput    bool   `protobuf:"varint,8,opt,name=loses_input,json=losesInput,proto3" json:"loses_input,omitempty"`
@@ -1064,13 +1088,6 @@ func (x *ResultFailure) GetMaxBad() float64 {
 		return x.MaxBad
 	}
 	return 0
-}
-
-func (x *ResultFailure) GetRows() *ReplacedView {
-	if x != nil {
-		return x.Rows
-	}
-	return nil
 }
 
 func (x *ResultFailure) GetInputs() []*RequiredInput {
@@ -1449,10 +1466,9 @@ func (x *Resource) GetUnused() bool {
 type Build struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The operators of views that readers do not see yet, and the sinks whose outputs stay open.
-	Results   []string        `protobuf:"bytes,1,rep,name=results,proto3" json:"results,omitempty"`
-	Sources   []string        `protobuf:"bytes,2,rep,name=sources,proto3" json:"sources,omitempty"` // whose rows are all read for these results
-	Backfills []*Backfill     `protobuf:"bytes,3,rep,name=backfills,proto3" json:"backfills,omitempty"`
-	Replaced  []*ReplacedView `protobuf:"bytes,4,rep,name=replaced,proto3" json:"replaced,omitempty"`
+	Results   []string    `protobuf:"bytes,1,rep,name=results,proto3" json:"results,omitempty"`
+	Sources   []string    `protobuf:"bytes,2,rep,name=sources,proto3" json:"sources,omitempty"` // whose rows are all read for these results
+	Backfills []*Backfill `protobuf:"bytes,3,rep,name=backfills,proto3" json:"backfills,omitempty"`
 	// Those of the sources that had all input of a replaced result at the edit. If one of them loses input, the
 	// job stops instead of ending the build.
 	Whole         []string `protobuf:"bytes,5,rep,name=whole,proto3" json:"whole,omitempty"`
@@ -1509,13 +1525,6 @@ func (x *Build) GetSources() []string {
 func (x *Build) GetBackfills() []*Backfill {
 	if x != nil {
 		return x.Backfills
-	}
-	return nil
-}
-
-func (x *Build) GetReplaced() []*ReplacedView {
-	if x != nil {
-		return x.Replaced
 	}
 	return nil
 }
@@ -1720,35 +1729,34 @@ func (x *HashRange) GetHi() uint64 {
 	return 0
 }
 
-// ReplacedView holds the last rows of a view's earlier definition, which readers see during a Build.
-type ReplacedView struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	Node          []byte                 `protobuf:"bytes,2,opt,name=node,proto3" json:"node,omitempty"` // its operator, as JSON
-	Table         *Table                 `protobuf:"bytes,3,opt,name=table,proto3" json:"table,omitempty"`
-	Stage         *Stage                 `protobuf:"bytes,4,opt,name=stage,proto3" json:"stage,omitempty"` // only hash ranges, and the references of the table
-	Epoch         uint64                 `protobuf:"varint,5,opt,name=epoch,proto3" json:"epoch,omitempty"`
-	CommittedUs   int64                  `protobuf:"varint,6,opt,name=committed_us,json=committedUs,proto3" json:"committed_us,omitempty"`
-	Id            uint64                 `protobuf:"fixed64,7,opt,name=id,proto3" json:"id,omitempty"`         // the Result.id of that definition
-	Omitted       *Omission              `protobuf:"bytes,8,opt,name=omitted,proto3" json:"omitted,omitempty"` // from these rows
+// HeldRows are the rows that readers get while the table of a view is not a result of its query: inside a
+// source transaction, while a table that it reads is copied, during its build, and after its failure.
+type HeldRows struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Only hash ranges, and the references of the view's table. Unset: the view cannot be read.
+	Stage         *Stage            `protobuf:"bytes,1,opt,name=stage,proto3" json:"stage,omitempty"`
+	Indexes       map[string]*Stage `protobuf:"bytes,2,rep,name=indexes,proto3" json:"indexes,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // likewise, by operator, for the indexes that were complete
+	Epoch         uint64            `protobuf:"varint,3,opt,name=epoch,proto3" json:"epoch,omitempty"`
+	CommittedUs   int64             `protobuf:"varint,4,opt,name=committed_us,json=committedUs,proto3" json:"committed_us,omitempty"` // of the last manifest with that epoch
+	Earlier       *EarlierView      `protobuf:"bytes,5,opt,name=earlier,proto3" json:"earlier,omitempty"`                             // unset: the plan still has the definition that has computed the rows
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *ReplacedView) Reset() {
-	*x = ReplacedView{}
+func (x *HeldRows) Reset() {
+	*x = HeldRows{}
 	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *ReplacedView) String() string {
+func (x *HeldRows) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*ReplacedView) ProtoMessage() {}
+func (*HeldRows) ProtoMessage() {}
 
-func (x *ReplacedView) ProtoReflect() protoreflect.Message {
+func (x *HeldRows) ProtoReflect() protoreflect.Message {
 	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
@@ -1760,61 +1768,109 @@ func (x *ReplacedView) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use ReplacedView.ProtoReflect.Descriptor instead.
-func (*ReplacedView) Descriptor() ([]byte, []int) {
+// Deprecated: Use HeldRows.ProtoReflect.Descriptor instead.
+func (*HeldRows) Descriptor() ([]byte, []int) {
 	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{11}
 }
 
-func (x *ReplacedView) GetName() string {
-	if x != nil {
-		return x.Name
-	}
-	return ""
-}
-
-func (x *ReplacedView) GetNode() []byte {
-	if x != nil {
-		return x.Node
-	}
-	return nil
-}
-
-func (x *ReplacedView) GetTable() *Table {
-	if x != nil {
-		return x.Table
-	}
-	return nil
-}
-
-func (x *ReplacedView) GetStage() *Stage {
+func (x *HeldRows) GetStage() *Stage {
 	if x != nil {
 		return x.Stage
 	}
 	return nil
 }
 
-func (x *ReplacedView) GetEpoch() uint64 {
+func (x *HeldRows) GetIndexes() map[string]*Stage {
+	if x != nil {
+		return x.Indexes
+	}
+	return nil
+}
+
+func (x *HeldRows) GetEpoch() uint64 {
 	if x != nil {
 		return x.Epoch
 	}
 	return 0
 }
 
-func (x *ReplacedView) GetCommittedUs() int64 {
+func (x *HeldRows) GetCommittedUs() int64 {
 	if x != nil {
 		return x.CommittedUs
 	}
 	return 0
 }
 
-func (x *ReplacedView) GetId() uint64 {
+func (x *HeldRows) GetEarlier() *EarlierView {
+	if x != nil {
+		return x.Earlier
+	}
+	return nil
+}
+
+// EarlierView describes a view that the plan no longer has.
+type EarlierView struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            uint64                 `protobuf:"fixed64,1,opt,name=id,proto3" json:"id,omitempty"`   // as in Result
+	Node          []byte                 `protobuf:"bytes,2,opt,name=node,proto3" json:"node,omitempty"` // its operator, as JSON
+	Table         *Table                 `protobuf:"bytes,3,opt,name=table,proto3" json:"table,omitempty"`
+	Omitted       *Omission              `protobuf:"bytes,4,opt,name=omitted,proto3" json:"omitted,omitempty"` // from its last rows
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *EarlierView) Reset() {
+	*x = EarlierView{}
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[12]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *EarlierView) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*EarlierView) ProtoMessage() {}
+
+func (x *EarlierView) ProtoReflect() protoreflect.Message {
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[12]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use EarlierView.ProtoReflect.Descriptor instead.
+func (*EarlierView) Descriptor() ([]byte, []int) {
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{12}
+}
+
+func (x *EarlierView) GetId() uint64 {
 	if x != nil {
 		return x.Id
 	}
 	return 0
 }
 
-func (x *ReplacedView) GetOmitted() *Omission {
+func (x *EarlierView) GetNode() []byte {
+	if x != nil {
+		return x.Node
+	}
+	return nil
+}
+
+func (x *EarlierView) GetTable() *Table {
+	if x != nil {
+		return x.Table
+	}
+	return nil
+}
+
+func (x *EarlierView) GetOmitted() *Omission {
 	if x != nil {
 		return x.Omitted
 	}
@@ -1836,7 +1892,7 @@ type Definition struct {
 
 func (x *Definition) Reset() {
 	*x = Definition{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[12]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1848,7 +1904,7 @@ func (x *Definition) String() string {
 func (*Definition) ProtoMessage() {}
 
 func (x *Definition) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[12]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1861,7 +1917,7 @@ func (x *Definition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Definition.ProtoReflect.Descriptor instead.
 func (*Definition) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{12}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *Definition) GetPlan() []byte {
@@ -1911,7 +1967,7 @@ type DefinitionRef struct {
 
 func (x *DefinitionRef) Reset() {
 	*x = DefinitionRef{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[13]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1923,7 +1979,7 @@ func (x *DefinitionRef) String() string {
 func (*DefinitionRef) ProtoMessage() {}
 
 func (x *DefinitionRef) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[13]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1936,7 +1992,7 @@ func (x *DefinitionRef) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DefinitionRef.ProtoReflect.Descriptor instead.
 func (*DefinitionRef) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{13}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *DefinitionRef) GetKeys() []string {
@@ -1979,7 +2035,7 @@ type ObsoleteManifest struct {
 
 func (x *ObsoleteManifest) Reset() {
 	*x = ObsoleteManifest{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[14]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1991,7 +2047,7 @@ func (x *ObsoleteManifest) String() string {
 func (*ObsoleteManifest) ProtoMessage() {}
 
 func (x *ObsoleteManifest) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[14]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2004,7 +2060,7 @@ func (x *ObsoleteManifest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ObsoleteManifest.ProtoReflect.Descriptor instead.
 func (*ObsoleteManifest) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{14}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *ObsoleteManifest) GetJob() string {
@@ -2086,7 +2142,7 @@ type SinkRecord struct {
 
 func (x *SinkRecord) Reset() {
 	*x = SinkRecord{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[15]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2098,7 +2154,7 @@ func (x *SinkRecord) String() string {
 func (*SinkRecord) ProtoMessage() {}
 
 func (x *SinkRecord) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[15]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2111,7 +2167,7 @@ func (x *SinkRecord) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SinkRecord.ProtoReflect.Descriptor instead.
 func (*SinkRecord) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{15}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *SinkRecord) GetSink() string {
@@ -2160,7 +2216,7 @@ type Recovery struct {
 
 func (x *Recovery) Reset() {
 	*x = Recovery{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[16]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2172,7 +2228,7 @@ func (x *Recovery) String() string {
 func (*Recovery) ProtoMessage() {}
 
 func (x *Recovery) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[16]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2185,7 +2241,7 @@ func (x *Recovery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Recovery.ProtoReflect.Descriptor instead.
 func (*Recovery) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{16}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Recovery) GetFromStart() bool {
@@ -2206,7 +2262,7 @@ type Damage struct {
 
 func (x *Damage) Reset() {
 	*x = Damage{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[17]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2218,7 +2274,7 @@ func (x *Damage) String() string {
 func (*Damage) ProtoMessage() {}
 
 func (x *Damage) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[17]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2231,7 +2287,7 @@ func (x *Damage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Damage.ProtoReflect.Descriptor instead.
 func (*Damage) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{17}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Damage) GetObjects() int64 {
@@ -2248,31 +2304,31 @@ func (x *Damage) GetExample() string {
 	return ""
 }
 
-// HeldViews holds the tables of materialized views as of the last checkpoint between two transactions.
-type HeldViews struct {
+// OpenTransaction describes the source transactions that a checkpoint has applied in part.
+type OpenTransaction struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Epoch         uint64                 `protobuf:"varint,1,opt,name=epoch,proto3" json:"epoch,omitempty"`
-	Stages        []*Stage               `protobuf:"bytes,2,rep,name=stages,proto3" json:"stages,omitempty"`                                 // only hash ranges, and the references of views
+	Epoch         uint64                 `protobuf:"varint,1,opt,name=epoch,proto3" json:"epoch,omitempty"`                                  // of the last checkpoint between two transactions
 	CommittedUs   int64                  `protobuf:"varint,420,opt,name=committed_us,json=committedUs,proto3" json:"committed_us,omitempty"` // of the last manifest with that epoch
+	Sources       []string               `protobuf:"bytes,3,rep,name=sources,proto3" json:"sources,omitempty"`                               // as in Report.open_sources
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
-func (x *HeldViews) Reset() {
-	*x = HeldViews{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[18]
+func (x *OpenTransaction) Reset() {
+	*x = OpenTransaction{}
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
 
-func (x *HeldViews) String() string {
+func (x *OpenTransaction) String() string {
 	return protoimpl.X.MessageStringOf(x)
 }
 
-func (*HeldViews) ProtoMessage() {}
+func (*OpenTransaction) ProtoMessage() {}
 
-func (x *HeldViews) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[18]
+func (x *OpenTransaction) ProtoReflect() protoreflect.Message {
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2283,30 +2339,30 @@ func (x *HeldViews) ProtoReflect() protoreflect.Message {
 	return mi.MessageOf(x)
 }
 
-// Deprecated: Use HeldViews.ProtoReflect.Descriptor instead.
-func (*HeldViews) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{18}
+// Deprecated: Use OpenTransaction.ProtoReflect.Descriptor instead.
+func (*OpenTransaction) Descriptor() ([]byte, []int) {
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{19}
 }
 
-func (x *HeldViews) GetEpoch() uint64 {
+func (x *OpenTransaction) GetEpoch() uint64 {
 	if x != nil {
 		return x.Epoch
 	}
 	return 0
 }
 
-func (x *HeldViews) GetStages() []*Stage {
-	if x != nil {
-		return x.Stages
-	}
-	return nil
-}
-
-func (x *HeldViews) GetCommittedUs() int64 {
+func (x *OpenTransaction) GetCommittedUs() int64 {
 	if x != nil {
 		return x.CommittedUs
 	}
 	return 0
+}
+
+func (x *OpenTransaction) GetSources() []string {
+	if x != nil {
+		return x.Sources
+	}
+	return nil
 }
 
 // ViewLog holds the recent changes of a materialized view. Without a history it has no pieces, and only
@@ -2316,20 +2372,22 @@ type ViewLog struct {
 	Table string                 `protobuf:"bytes,1,opt,name=table,proto3" json:"table,omitempty"`
 	// The term and the epoch of the manifest that began the log. Rows that are replaced other than by a
 	// checkpoint, as in a restore, get a new log, so the run, the table and the term identify it.
-	Term          uint64      `protobuf:"varint,2,opt,name=term,proto3" json:"term,omitempty"`
-	Epoch         uint64      `protobuf:"varint,3,opt,name=epoch,proto3" json:"epoch,omitempty"`                          // moves on if an edit renames the view or its columns
-	Since         uint64      `protobuf:"varint,4,opt,name=since,proto3" json:"since,omitempty"`                          // the pieces have all changes after this checkpoint
-	SinceUs       int64       `protobuf:"varint,5,opt,name=since_us,json=sinceUs,proto3" json:"since_us,omitempty"`       // from when readers have had the rows of that checkpoint
-	Pieces        []*LogPiece `protobuf:"bytes,6,rep,name=pieces,proto3" json:"pieces,omitempty"`                         // oldest first
-	Incomplete    bool        `protobuf:"varint,7,opt,name=incomplete,proto3" json:"incomplete,omitempty"`                // the open source transaction has changes that no piece holds
-	HistoryUs     int64       `protobuf:"varint,8,opt,name=history_us,json=historyUs,proto3" json:"history_us,omitempty"` // how long pieces are kept
+	Term       uint64      `protobuf:"varint,2,opt,name=term,proto3" json:"term,omitempty"`
+	Epoch      uint64      `protobuf:"varint,3,opt,name=epoch,proto3" json:"epoch,omitempty"`                          // moves on if an edit renames the view or its columns
+	Since      uint64      `protobuf:"varint,4,opt,name=since,proto3" json:"since,omitempty"`                          // the pieces have all changes after this checkpoint
+	SinceUs    int64       `protobuf:"varint,5,opt,name=since_us,json=sinceUs,proto3" json:"since_us,omitempty"`       // from when readers have had the rows of that checkpoint
+	Pieces     []*LogPiece `protobuf:"bytes,6,rep,name=pieces,proto3" json:"pieces,omitempty"`                         // oldest first
+	Incomplete bool        `protobuf:"varint,7,opt,name=incomplete,proto3" json:"incomplete,omitempty"`                // the open source transaction has changes that no piece holds
+	HistoryUs  int64       `protobuf:"varint,8,opt,name=history_us,json=historyUs,proto3" json:"history_us,omitempty"` // how long pieces are kept
+	// The checkpoints at which other views advanced, while this one waited for the copy of a table.
+	Skipped       []*SnapshotRange `protobuf:"bytes,9,rep,name=skipped,proto3" json:"skipped,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ViewLog) Reset() {
 	*x = ViewLog{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[19]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2341,7 +2399,7 @@ func (x *ViewLog) String() string {
 func (*ViewLog) ProtoMessage() {}
 
 func (x *ViewLog) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[19]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2354,7 +2412,7 @@ func (x *ViewLog) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ViewLog.ProtoReflect.Descriptor instead.
 func (*ViewLog) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{19}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *ViewLog) GetTable() string {
@@ -2413,6 +2471,13 @@ func (x *ViewLog) GetHistoryUs() int64 {
 	return 0
 }
 
+func (x *ViewLog) GetSkipped() []*SnapshotRange {
+	if x != nil {
+		return x.Skipped
+	}
+	return nil
+}
+
 // LogPiece is a byte range of a pack that holds changes of a view, in the format of package viewlog.
 type LogPiece struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
@@ -2430,7 +2495,7 @@ type LogPiece struct {
 
 func (x *LogPiece) Reset() {
 	*x = LogPiece{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[20]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2442,7 +2507,7 @@ func (x *LogPiece) String() string {
 func (*LogPiece) ProtoMessage() {}
 
 func (x *LogPiece) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[20]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2455,7 +2520,7 @@ func (x *LogPiece) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogPiece.ProtoReflect.Descriptor instead.
 func (*LogPiece) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{20}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *LogPiece) GetSection() *Section {
@@ -2514,7 +2579,7 @@ type Suspended struct {
 
 func (x *Suspended) Reset() {
 	*x = Suspended{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[21]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2526,7 +2591,7 @@ func (x *Suspended) String() string {
 func (*Suspended) ProtoMessage() {}
 
 func (x *Suspended) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[21]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2539,7 +2604,7 @@ func (x *Suspended) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Suspended.ProtoReflect.Descriptor instead.
 func (*Suspended) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{21}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Suspended) GetName() string {
@@ -2587,7 +2652,7 @@ type Incident struct {
 
 func (x *Incident) Reset() {
 	*x = Incident{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[22]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2599,7 +2664,7 @@ func (x *Incident) String() string {
 func (*Incident) ProtoMessage() {}
 
 func (x *Incident) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[22]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2612,7 +2677,7 @@ func (x *Incident) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Incident.ProtoReflect.Descriptor instead.
 func (*Incident) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{22}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Incident) GetKind() Incident_Kind {
@@ -2681,7 +2746,7 @@ type Failures struct {
 
 func (x *Failures) Reset() {
 	*x = Failures{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[23]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2693,7 +2758,7 @@ func (x *Failures) String() string {
 func (*Failures) ProtoMessage() {}
 
 func (x *Failures) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[23]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2706,7 +2771,7 @@ func (x *Failures) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Failures.ProtoReflect.Descriptor instead.
 func (*Failures) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{23}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Failures) GetIncidents() []*Incident {
@@ -2730,7 +2795,7 @@ type LatestRows struct {
 
 func (x *LatestRows) Reset() {
 	*x = LatestRows{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[24]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2742,7 +2807,7 @@ func (x *LatestRows) String() string {
 func (*LatestRows) ProtoMessage() {}
 
 func (x *LatestRows) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[24]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2755,7 +2820,7 @@ func (x *LatestRows) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LatestRows.ProtoReflect.Descriptor instead.
 func (*LatestRows) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{24}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *LatestRows) GetSink() string {
@@ -2804,7 +2869,7 @@ type DisplayRow struct {
 
 func (x *DisplayRow) Reset() {
 	*x = DisplayRow{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[25]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2816,7 +2881,7 @@ func (x *DisplayRow) String() string {
 func (*DisplayRow) ProtoMessage() {}
 
 func (x *DisplayRow) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[25]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2829,7 +2894,7 @@ func (x *DisplayRow) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DisplayRow.ProtoReflect.Descriptor instead.
 func (*DisplayRow) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{25}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *DisplayRow) GetCells() []string {
@@ -2873,7 +2938,7 @@ type Described struct {
 
 func (x *Described) Reset() {
 	*x = Described{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[26]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2885,7 +2950,7 @@ func (x *Described) String() string {
 func (*Described) ProtoMessage() {}
 
 func (x *Described) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[26]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2898,7 +2963,7 @@ func (x *Described) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Described.ProtoReflect.Descriptor instead.
 func (*Described) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{26}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Described) GetName() string {
@@ -3024,7 +3089,7 @@ type History struct {
 
 func (x *History) Reset() {
 	*x = History{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[27]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3036,7 +3101,7 @@ func (x *History) String() string {
 func (*History) ProtoMessage() {}
 
 func (x *History) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[27]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3049,7 +3114,7 @@ func (x *History) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use History.ProtoReflect.Descriptor instead.
 func (*History) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{27}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *History) GetStepUs() int64 {
@@ -3093,7 +3158,7 @@ type Sample struct {
 
 func (x *Sample) Reset() {
 	*x = Sample{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[28]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3105,7 +3170,7 @@ func (x *Sample) String() string {
 func (*Sample) ProtoMessage() {}
 
 func (x *Sample) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[28]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3118,7 +3183,7 @@ func (x *Sample) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Sample.ProtoReflect.Descriptor instead.
 func (*Sample) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{28}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Sample) GetFromUs() int64 {
@@ -3264,7 +3329,7 @@ type SnapshotTimes struct {
 
 func (x *SnapshotTimes) Reset() {
 	*x = SnapshotTimes{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[29]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3276,7 +3341,7 @@ func (x *SnapshotTimes) String() string {
 func (*SnapshotTimes) ProtoMessage() {}
 
 func (x *SnapshotTimes) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[29]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3289,7 +3354,7 @@ func (x *SnapshotTimes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotTimes.ProtoReflect.Descriptor instead.
 func (*SnapshotTimes) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{29}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *SnapshotTimes) GetSnapshot() uint64 {
@@ -3375,7 +3440,7 @@ type Table struct {
 
 func (x *Table) Reset() {
 	*x = Table{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[30]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3387,7 +3452,7 @@ func (x *Table) String() string {
 func (*Table) ProtoMessage() {}
 
 func (x *Table) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[30]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3400,7 +3465,7 @@ func (x *Table) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Table.ProtoReflect.Descriptor instead.
 func (*Table) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{30}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Table) GetName() string {
@@ -3516,7 +3581,7 @@ func (x *Table) GetExclusive() bool {
 }
 
 // SharedGroups says how the rows of a view are computed from the groups of an aggregation in the same stage.
-// It refers to no other part of the manifest, because a ReplacedView may outlive the aggregation.
+// It refers to no other part of the manifest, because an EarlierView may outlive the aggregation.
 type SharedGroups struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	Table      *Table                 `protobuf:"bytes,1,opt,name=table,proto3" json:"table,omitempty"`           // the aggregation's table of accumulators
@@ -3529,7 +3594,7 @@ type SharedGroups struct {
 
 func (x *SharedGroups) Reset() {
 	*x = SharedGroups{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[31]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3541,7 +3606,7 @@ func (x *SharedGroups) String() string {
 func (*SharedGroups) ProtoMessage() {}
 
 func (x *SharedGroups) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[31]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3554,7 +3619,7 @@ func (x *SharedGroups) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SharedGroups.ProtoReflect.Descriptor instead.
 func (*SharedGroups) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{31}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *SharedGroups) GetTable() *Table {
@@ -3589,7 +3654,7 @@ type Term struct {
 
 func (x *Term) Reset() {
 	*x = Term{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[32]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3601,7 +3666,7 @@ func (x *Term) String() string {
 func (*Term) ProtoMessage() {}
 
 func (x *Term) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[32]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3614,7 +3679,7 @@ func (x *Term) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Term.ProtoReflect.Descriptor instead.
 func (*Term) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{32}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Term) GetName() string {
@@ -3642,7 +3707,7 @@ type Timer struct {
 
 func (x *Timer) Reset() {
 	*x = Timer{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[33]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3654,7 +3719,7 @@ func (x *Timer) String() string {
 func (*Timer) ProtoMessage() {}
 
 func (x *Timer) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[33]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3667,7 +3732,7 @@ func (x *Timer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Timer.ProtoReflect.Descriptor instead.
 func (*Timer) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{33}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Timer) GetName() string {
@@ -3700,7 +3765,7 @@ type Column struct {
 
 func (x *Column) Reset() {
 	*x = Column{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[34]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3712,7 +3777,7 @@ func (x *Column) String() string {
 func (*Column) ProtoMessage() {}
 
 func (x *Column) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[34]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3725,7 +3790,7 @@ func (x *Column) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Column.ProtoReflect.Descriptor instead.
 func (*Column) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{34}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Column) GetName() string {
@@ -3793,7 +3858,7 @@ type Aggregate struct {
 
 func (x *Aggregate) Reset() {
 	*x = Aggregate{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[35]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3805,7 +3870,7 @@ func (x *Aggregate) String() string {
 func (*Aggregate) ProtoMessage() {}
 
 func (x *Aggregate) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[35]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3818,7 +3883,7 @@ func (x *Aggregate) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Aggregate.ProtoReflect.Descriptor instead.
 func (*Aggregate) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{35}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Aggregate) GetFunction() string {
@@ -3890,7 +3955,7 @@ type Pin struct {
 
 func (x *Pin) Reset() {
 	*x = Pin{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[36]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3902,7 +3967,7 @@ func (x *Pin) String() string {
 func (*Pin) ProtoMessage() {}
 
 func (x *Pin) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[36]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3915,7 +3980,7 @@ func (x *Pin) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Pin.ProtoReflect.Descriptor instead.
 func (*Pin) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{36}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Pin) GetId() string {
@@ -3993,7 +4058,7 @@ type Object struct {
 
 func (x *Object) Reset() {
 	*x = Object{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[37]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4005,7 +4070,7 @@ func (x *Object) String() string {
 func (*Object) ProtoMessage() {}
 
 func (x *Object) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[37]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4018,7 +4083,7 @@ func (x *Object) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Object.ProtoReflect.Descriptor instead.
 func (*Object) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{37}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *Object) GetKey() string {
@@ -4095,7 +4160,7 @@ type Source struct {
 
 func (x *Source) Reset() {
 	*x = Source{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[38]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4107,7 +4172,7 @@ func (x *Source) String() string {
 func (*Source) ProtoMessage() {}
 
 func (x *Source) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[38]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4120,7 +4185,7 @@ func (x *Source) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Source.ProtoReflect.Descriptor instead.
 func (*Source) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{38}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Source) GetName() string {
@@ -4379,7 +4444,7 @@ type SchemaUse struct {
 
 func (x *SchemaUse) Reset() {
 	*x = SchemaUse{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[39]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4391,7 +4456,7 @@ func (x *SchemaUse) String() string {
 func (*SchemaUse) ProtoMessage() {}
 
 func (x *SchemaUse) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[39]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4404,7 +4469,7 @@ func (x *SchemaUse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SchemaUse.ProtoReflect.Descriptor instead.
 func (*SchemaUse) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{39}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *SchemaUse) GetName() string {
@@ -4434,7 +4499,7 @@ type ColumnPresence struct {
 
 func (x *ColumnPresence) Reset() {
 	*x = ColumnPresence{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[40]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4446,7 +4511,7 @@ func (x *ColumnPresence) String() string {
 func (*ColumnPresence) ProtoMessage() {}
 
 func (x *ColumnPresence) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[40]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4459,7 +4524,7 @@ func (x *ColumnPresence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ColumnPresence.ProtoReflect.Descriptor instead.
 func (*ColumnPresence) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{40}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *ColumnPresence) GetColumn() string {
@@ -4504,7 +4569,7 @@ type Archive struct {
 
 func (x *Archive) Reset() {
 	*x = Archive{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[41]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4516,7 +4581,7 @@ func (x *Archive) String() string {
 func (*Archive) ProtoMessage() {}
 
 func (x *Archive) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[41]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4529,7 +4594,7 @@ func (x *Archive) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Archive.ProtoReflect.Descriptor instead.
 func (*Archive) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{41}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *Archive) GetIds() *Section {
@@ -4601,7 +4666,7 @@ type Split struct {
 
 func (x *Split) Reset() {
 	*x = Split{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[42]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4613,7 +4678,7 @@ func (x *Split) String() string {
 func (*Split) ProtoMessage() {}
 
 func (x *Split) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[42]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4626,7 +4691,7 @@ func (x *Split) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Split.ProtoReflect.Descriptor instead.
 func (*Split) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{42}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *Split) GetId() string {
@@ -4843,7 +4908,7 @@ type PendingWatermarks struct {
 
 func (x *PendingWatermarks) Reset() {
 	*x = PendingWatermarks{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[43]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4855,7 +4920,7 @@ func (x *PendingWatermarks) String() string {
 func (*PendingWatermarks) ProtoMessage() {}
 
 func (x *PendingWatermarks) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[43]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4868,7 +4933,7 @@ func (x *PendingWatermarks) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PendingWatermarks.ProtoReflect.Descriptor instead.
 func (*PendingWatermarks) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{43}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *PendingWatermarks) GetFirstUs() int64 {
@@ -4901,7 +4966,7 @@ type Stage struct {
 
 func (x *Stage) Reset() {
 	*x = Stage{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[44]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4913,7 +4978,7 @@ func (x *Stage) String() string {
 func (*Stage) ProtoMessage() {}
 
 func (x *Stage) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[44]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4926,7 +4991,7 @@ func (x *Stage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stage.ProtoReflect.Descriptor instead.
 func (*Stage) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{44}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *Stage) GetId() uint32 {
@@ -4976,7 +5041,7 @@ type Partition struct {
 
 func (x *Partition) Reset() {
 	*x = Partition{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[45]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4988,7 +5053,7 @@ func (x *Partition) String() string {
 func (*Partition) ProtoMessage() {}
 
 func (x *Partition) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[45]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5001,7 +5066,7 @@ func (x *Partition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Partition.ProtoReflect.Descriptor instead.
 func (*Partition) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{45}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *Partition) GetLo() uint64 {
@@ -5077,7 +5142,7 @@ type Reference struct {
 
 func (x *Reference) Reset() {
 	*x = Reference{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[46]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5089,7 +5154,7 @@ func (x *Reference) String() string {
 func (*Reference) ProtoMessage() {}
 
 func (x *Reference) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[46]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5102,7 +5167,7 @@ func (x *Reference) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Reference.ProtoReflect.Descriptor instead.
 func (*Reference) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{46}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *Reference) GetTable() string {
@@ -5218,7 +5283,7 @@ type Group struct {
 
 func (x *Group) Reset() {
 	*x = Group{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[47]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5230,7 +5295,7 @@ func (x *Group) String() string {
 func (*Group) ProtoMessage() {}
 
 func (x *Group) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[47]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5243,7 +5308,7 @@ func (x *Group) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Group.ProtoReflect.Descriptor instead.
 func (*Group) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{47}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *Group) GetId() uint32 {
@@ -5301,7 +5366,7 @@ type Output struct {
 	// It was open at a checkpoint within a source transaction, so it may have rows of a state that the
 	// source never committed. As for merged, a sink with a key gets only the last change of each key.
 	Provisional   bool `protobuf:"varint,243,opt,name=provisional,proto3" json:"provisional,omitempty"`
-	Copying       bool `protobuf:"varint,480,opt,name=copying,proto3" json:"copying,omitempty"` // it stays open because it holds a part of the copy of a mirrored table
+	Copying       bool `protobuf:"varint,480,opt,name=copying,proto3" json:"copying,omitempty"` // it stays open because it holds a part of the copy of a table
 	Resent        bool `protobuf:"varint,95,opt,name=resent,proto3" json:"resent,omitempty"`    // it may have rows that its destination has rejected before
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -5309,7 +5374,7 @@ type Output struct {
 
 func (x *Output) Reset() {
 	*x = Output{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[48]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5321,7 +5386,7 @@ func (x *Output) String() string {
 func (*Output) ProtoMessage() {}
 
 func (x *Output) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[48]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5334,7 +5399,7 @@ func (x *Output) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Output.ProtoReflect.Descriptor instead.
 func (*Output) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{48}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *Output) GetSink() string {
@@ -5493,7 +5558,7 @@ type Section struct {
 
 func (x *Section) Reset() {
 	*x = Section{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[49]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5505,7 +5570,7 @@ func (x *Section) String() string {
 func (*Section) ProtoMessage() {}
 
 func (x *Section) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[49]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5518,7 +5583,7 @@ func (x *Section) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Section.ProtoReflect.Descriptor instead.
 func (*Section) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{49}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *Section) GetObject() uint32 {
@@ -5589,7 +5654,7 @@ type DeadSection struct {
 
 func (x *DeadSection) Reset() {
 	*x = DeadSection{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[50]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5601,7 +5666,7 @@ func (x *DeadSection) String() string {
 func (*DeadSection) ProtoMessage() {}
 
 func (x *DeadSection) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[50]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5614,7 +5679,7 @@ func (x *DeadSection) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadSection.ProtoReflect.Descriptor instead.
 func (*DeadSection) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{50}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *DeadSection) GetSection() *Section {
@@ -5713,7 +5778,7 @@ type OperatorCounts struct {
 
 func (x *OperatorCounts) Reset() {
 	*x = OperatorCounts{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[51]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5725,7 +5790,7 @@ func (x *OperatorCounts) String() string {
 func (*OperatorCounts) ProtoMessage() {}
 
 func (x *OperatorCounts) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[51]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5738,7 +5803,7 @@ func (x *OperatorCounts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OperatorCounts.ProtoReflect.Descriptor instead.
 func (*OperatorCounts) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{51}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *OperatorCounts) GetName() string {
@@ -5937,7 +6002,7 @@ type Omission struct {
 
 func (x *Omission) Reset() {
 	*x = Omission{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[52]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -5949,7 +6014,7 @@ func (x *Omission) String() string {
 func (*Omission) ProtoMessage() {}
 
 func (x *Omission) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[52]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -5962,7 +6027,7 @@ func (x *Omission) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Omission.ProtoReflect.Descriptor instead.
 func (*Omission) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{52}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *Omission) GetRows() int64 {
@@ -6011,7 +6076,7 @@ type EnumLabel struct {
 
 func (x *EnumLabel) Reset() {
 	*x = EnumLabel{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[53]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6023,7 +6088,7 @@ func (x *EnumLabel) String() string {
 func (*EnumLabel) ProtoMessage() {}
 
 func (x *EnumLabel) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[53]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6036,7 +6101,7 @@ func (x *EnumLabel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EnumLabel.ProtoReflect.Descriptor instead.
 func (*EnumLabel) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{53}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *EnumLabel) GetType() string {
@@ -6067,7 +6132,7 @@ type FailingRows struct {
 
 func (x *FailingRows) Reset() {
 	*x = FailingRows{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[54]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6079,7 +6144,7 @@ func (x *FailingRows) String() string {
 func (*FailingRows) ProtoMessage() {}
 
 func (x *FailingRows) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[54]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6092,7 +6157,7 @@ func (x *FailingRows) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailingRows.ProtoReflect.Descriptor instead.
 func (*FailingRows) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{54}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *FailingRows) GetSince() uint64 {
@@ -6130,7 +6195,7 @@ type FailureCause struct {
 
 func (x *FailureCause) Reset() {
 	*x = FailureCause{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[55]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6142,7 +6207,7 @@ func (x *FailureCause) String() string {
 func (*FailureCause) ProtoMessage() {}
 
 func (x *FailureCause) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[55]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6155,7 +6220,7 @@ func (x *FailureCause) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailureCause.ProtoReflect.Descriptor instead.
 func (*FailureCause) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{55}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *FailureCause) GetHash() uint32 {
@@ -6197,7 +6262,7 @@ type UnknownField struct {
 
 func (x *UnknownField) Reset() {
 	*x = UnknownField{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[56]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6209,7 +6274,7 @@ func (x *UnknownField) String() string {
 func (*UnknownField) ProtoMessage() {}
 
 func (x *UnknownField) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[56]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6222,7 +6287,7 @@ func (x *UnknownField) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnknownField.ProtoReflect.Descriptor instead.
 func (*UnknownField) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{56}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *UnknownField) GetName() string {
@@ -6264,16 +6329,19 @@ type Report struct {
 	Swept         bool  `protobuf:"varint,21,opt,name=swept,proto3" json:"swept,omitempty"`
 	TimersDropped int64 `protobuf:"varint,22,opt,name=timers_dropped,json=timersDropped,proto3" json:"timers_dropped,omitempty"`
 	// The barrier fell inside a source transaction, so job-wide outputs must stay open.
-	Partial            bool                 `protobuf:"varint,27,opt,name=partial,proto3" json:"partial,omitempty"`
+	Partial bool `protobuf:"varint,27,opt,name=partial,proto3" json:"partial,omitempty"`
+	// The sources that are inside a transaction, except the tables of mirrors. A barrier may also be partial
+	// for another reason, such as twins that differ.
+	OpenSources        []string             `protobuf:"bytes,29,rep,name=open_sources,json=openSources,proto3" json:"open_sources,omitempty"`
 	DifferingTwins     []string             `protobuf:"bytes,520,rep,name=differing_twins,json=differingTwins,proto3" json:"differing_twins,omitempty"` // the sources of a build that have read other input than their twins
 	BehindSources      []string             `protobuf:"bytes,521,rep,name=behind_sources,json=behindSources,proto3" json:"behind_sources,omitempty"`    // the sources of a build that have not caught up
 	Behind             bool                 `protobuf:"varint,230,opt,name=behind,proto3" json:"behind,omitempty"`                                      // a source has not caught up with its input since the worker started
-	Copying            []string             `protobuf:"bytes,95,rep,name=copying,proto3" json:"copying,omitempty"`                                      // the captured tables, except those of mirrors, whose snapshots are incomplete
-	FailOnBad          bool                 `protobuf:"varint,231,opt,name=fail_on_bad,json=failOnBad,proto3" json:"fail_on_bad,omitempty"`             // a single failing row must stop the job
-	SweptLast          bool                 `protobuf:"varint,24,opt,name=swept_last,json=sweptLast,proto3" json:"swept_last,omitempty"`                // the removal was repeated after the end of the input
-	Lost               int64                `protobuf:"varint,25,opt,name=lost,proto3" json:"lost,omitempty"`                                           // since the previous checkpoint
-	ReplayFrom         *Replay              `protobuf:"bytes,80,opt,name=replay_from,json=replayFrom,proto3" json:"replay_from,omitempty"`              // must equal Manifest.replay if replay_to is set
-	ReplayTo           *Replay              `protobuf:"bytes,81,opt,name=replay_to,json=replayTo,proto3" json:"replay_to,omitempty"`                    // unset: no dead letters were replayed
+	Copies             []*ReportCopy        `protobuf:"bytes,96,rep,name=copies,proto3" json:"copies,omitempty"`
+	FailOnBad          bool                 `protobuf:"varint,231,opt,name=fail_on_bad,json=failOnBad,proto3" json:"fail_on_bad,omitempty"` // a single failing row must stop the job
+	SweptLast          bool                 `protobuf:"varint,24,opt,name=swept_last,json=sweptLast,proto3" json:"swept_last,omitempty"`    // the removal was repeated after the end of the input
+	Lost               int64                `protobuf:"varint,25,opt,name=lost,proto3" json:"lost,omitempty"`                               // since the previous checkpoint
+	ReplayFrom         *Replay              `protobuf:"bytes,80,opt,name=replay_from,json=replayFrom,proto3" json:"replay_from,omitempty"`  // must equal Manifest.replay if replay_to is set
+	ReplayTo           *Replay              `protobuf:"bytes,81,opt,name=replay_to,json=replayTo,proto3" json:"replay_to,omitempty"`        // unset: no dead letters were replayed
 	Latest             []*LatestRows        `protobuf:"bytes,180,rep,name=latest,proto3" json:"latest,omitempty"`
 	Times              *SnapshotTimes       `protobuf:"bytes,26,opt,name=times,proto3" json:"times,omitempty"`                                                      // for the history, and to pace a load
 	SectionCompactions []*SectionCompaction `protobuf:"bytes,240,rep,name=section_compactions,json=sectionCompactions,proto3" json:"section_compactions,omitempty"` // at most one for each output
@@ -6288,7 +6356,7 @@ type Report struct {
 
 func (x *Report) Reset() {
 	*x = Report{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[57]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6300,7 +6368,7 @@ func (x *Report) String() string {
 func (*Report) ProtoMessage() {}
 
 func (x *Report) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[57]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6313,7 +6381,7 @@ func (x *Report) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Report.ProtoReflect.Descriptor instead.
 func (*Report) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{57}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *Report) GetGroup() uint32 {
@@ -6463,6 +6531,13 @@ func (x *Report) GetPartial() bool {
 	return false
 }
 
+func (x *Report) GetOpenSources() []string {
+	if x != nil {
+		return x.OpenSources
+	}
+	return nil
+}
+
 func (x *Report) GetDifferingTwins() []string {
 	if x != nil {
 		return x.DifferingTwins
@@ -6484,9 +6559,9 @@ func (x *Report) GetBehind() bool {
 	return false
 }
 
-func (x *Report) GetCopying() []string {
+func (x *Report) GetCopies() []*ReportCopy {
 	if x != nil {
-		return x.Copying
+		return x.Copies
 	}
 	return nil
 }
@@ -6575,6 +6650,60 @@ func (x *Report) GetLogMerges() []*LogMerge {
 	return nil
 }
 
+// ReportCopy names a captured table whose snapshot is incomplete. For the tables of mirrors, see ReportSplit.
+type ReportCopy struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Source string                 `protobuf:"bytes,1,opt,name=source,proto3" json:"source,omitempty"`
+	// The source and the operators downstream of it, except sinks that may show a part of the table.
+	Operators     []string `protobuf:"bytes,2,rep,name=operators,proto3" json:"operators,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReportCopy) Reset() {
+	*x = ReportCopy{}
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[59]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReportCopy) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReportCopy) ProtoMessage() {}
+
+func (x *ReportCopy) ProtoReflect() protoreflect.Message {
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[59]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReportCopy.ProtoReflect.Descriptor instead.
+func (*ReportCopy) Descriptor() ([]byte, []int) {
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{59}
+}
+
+func (x *ReportCopy) GetSource() string {
+	if x != nil {
+		return x.Source
+	}
+	return ""
+}
+
+func (x *ReportCopy) GetOperators() []string {
+	if x != nil {
+		return x.Operators
+	}
+	return nil
+}
+
 // ReportLog holds the changes of a view since the previous checkpoint.
 type ReportLog struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -6587,7 +6716,7 @@ type ReportLog struct {
 
 func (x *ReportLog) Reset() {
 	*x = ReportLog{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[58]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6599,7 +6728,7 @@ func (x *ReportLog) String() string {
 func (*ReportLog) ProtoMessage() {}
 
 func (x *ReportLog) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[58]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6612,7 +6741,7 @@ func (x *ReportLog) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportLog.ProtoReflect.Descriptor instead.
 func (*ReportLog) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{58}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *ReportLog) GetTable() string {
@@ -6649,7 +6778,7 @@ type LogMerge struct {
 
 func (x *LogMerge) Reset() {
 	*x = LogMerge{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[59]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6661,7 +6790,7 @@ func (x *LogMerge) String() string {
 func (*LogMerge) ProtoMessage() {}
 
 func (x *LogMerge) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[59]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6674,7 +6803,7 @@ func (x *LogMerge) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogMerge.ProtoReflect.Descriptor instead.
 func (*LogMerge) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{59}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *LogMerge) GetTable() string {
@@ -6734,7 +6863,7 @@ type ReportSplit struct {
 
 func (x *ReportSplit) Reset() {
 	*x = ReportSplit{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[60]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6746,7 +6875,7 @@ func (x *ReportSplit) String() string {
 func (*ReportSplit) ProtoMessage() {}
 
 func (x *ReportSplit) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[60]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6759,7 +6888,7 @@ func (x *ReportSplit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportSplit.ProtoReflect.Descriptor instead.
 func (*ReportSplit) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{60}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *ReportSplit) GetSource() string {
@@ -6920,7 +7049,7 @@ type ReportPartition struct {
 
 func (x *ReportPartition) Reset() {
 	*x = ReportPartition{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[61]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6932,7 +7061,7 @@ func (x *ReportPartition) String() string {
 func (*ReportPartition) ProtoMessage() {}
 
 func (x *ReportPartition) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[61]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6945,7 +7074,7 @@ func (x *ReportPartition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportPartition.ProtoReflect.Descriptor instead.
 func (*ReportPartition) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{61}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *ReportPartition) GetStage() uint32 {
@@ -7015,7 +7144,7 @@ type Expiry struct {
 
 func (x *Expiry) Reset() {
 	*x = Expiry{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[62]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7027,7 +7156,7 @@ func (x *Expiry) String() string {
 func (*Expiry) ProtoMessage() {}
 
 func (x *Expiry) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[62]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7040,7 +7169,7 @@ func (x *Expiry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Expiry.ProtoReflect.Descriptor instead.
 func (*Expiry) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{62}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *Expiry) GetTable() string {
@@ -7075,7 +7204,7 @@ type ReportOutput struct {
 
 func (x *ReportOutput) Reset() {
 	*x = ReportOutput{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[63]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7087,7 +7216,7 @@ func (x *ReportOutput) String() string {
 func (*ReportOutput) ProtoMessage() {}
 
 func (x *ReportOutput) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[63]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7100,7 +7229,7 @@ func (x *ReportOutput) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportOutput.ProtoReflect.Descriptor instead.
 func (*ReportOutput) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{63}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *ReportOutput) GetKey() *OutputKey {
@@ -7172,7 +7301,7 @@ type SectionCompaction struct {
 
 func (x *SectionCompaction) Reset() {
 	*x = SectionCompaction{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[64]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7184,7 +7313,7 @@ func (x *SectionCompaction) String() string {
 func (*SectionCompaction) ProtoMessage() {}
 
 func (x *SectionCompaction) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[64]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7197,7 +7326,7 @@ func (x *SectionCompaction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SectionCompaction.ProtoReflect.Descriptor instead.
 func (*SectionCompaction) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{64}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *SectionCompaction) GetOutput() *OutputKey {
@@ -7245,7 +7374,7 @@ type OutputKey struct {
 
 func (x *OutputKey) Reset() {
 	*x = OutputKey{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[65]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7257,7 +7386,7 @@ func (x *OutputKey) String() string {
 func (*OutputKey) ProtoMessage() {}
 
 func (x *OutputKey) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[65]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7270,7 +7399,7 @@ func (x *OutputKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutputKey.ProtoReflect.Descriptor instead.
 func (*OutputKey) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{65}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *OutputKey) GetSink() string {
@@ -7328,7 +7457,7 @@ type Replay struct {
 
 func (x *Replay) Reset() {
 	*x = Replay{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[66]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7340,7 +7469,7 @@ func (x *Replay) String() string {
 func (*Replay) ProtoMessage() {}
 
 func (x *Replay) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[66]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7353,7 +7482,7 @@ func (x *Replay) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Replay.ProtoReflect.Descriptor instead.
 func (*Replay) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{66}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *Replay) GetRequest() uint64 {
@@ -7395,7 +7524,7 @@ type SnapshotRange struct {
 
 func (x *SnapshotRange) Reset() {
 	*x = SnapshotRange{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[67]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7407,7 +7536,7 @@ func (x *SnapshotRange) String() string {
 func (*SnapshotRange) ProtoMessage() {}
 
 func (x *SnapshotRange) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[67]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7420,7 +7549,7 @@ func (x *SnapshotRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotRange.ProtoReflect.Descriptor instead.
 func (*SnapshotRange) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{67}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *SnapshotRange) GetFirst() uint64 {
@@ -7449,7 +7578,7 @@ type VoidOutputs struct {
 
 func (x *VoidOutputs) Reset() {
 	*x = VoidOutputs{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[68]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7461,7 +7590,7 @@ func (x *VoidOutputs) String() string {
 func (*VoidOutputs) ProtoMessage() {}
 
 func (x *VoidOutputs) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[68]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7474,7 +7603,7 @@ func (x *VoidOutputs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VoidOutputs.ProtoReflect.Descriptor instead.
 func (*VoidOutputs) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{68}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *VoidOutputs) GetSink() string {
@@ -7509,7 +7638,7 @@ type DeadKey struct {
 
 func (x *DeadKey) Reset() {
 	*x = DeadKey{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[69]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7521,7 +7650,7 @@ func (x *DeadKey) String() string {
 func (*DeadKey) ProtoMessage() {}
 
 func (x *DeadKey) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[69]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7534,7 +7663,7 @@ func (x *DeadKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadKey.ProtoReflect.Descriptor instead.
 func (*DeadKey) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{69}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *DeadKey) GetSnapshot() uint64 {
@@ -7572,7 +7701,7 @@ type Compaction struct {
 
 func (x *Compaction) Reset() {
 	*x = Compaction{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[70]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7584,7 +7713,7 @@ func (x *Compaction) String() string {
 func (*Compaction) ProtoMessage() {}
 
 func (x *Compaction) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[70]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7597,7 +7726,7 @@ func (x *Compaction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Compaction.ProtoReflect.Descriptor instead.
 func (*Compaction) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{70}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *Compaction) GetTerm() uint64 {
@@ -7683,7 +7812,7 @@ type ToWorker struct {
 
 func (x *ToWorker) Reset() {
 	*x = ToWorker{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[71]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7695,7 +7824,7 @@ func (x *ToWorker) String() string {
 func (*ToWorker) ProtoMessage() {}
 
 func (x *ToWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[71]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7708,7 +7837,7 @@ func (x *ToWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ToWorker.ProtoReflect.Descriptor instead.
 func (*ToWorker) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{71}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *ToWorker) GetMessage() isToWorker_Message {
@@ -7853,7 +7982,7 @@ type Round struct {
 
 func (x *Round) Reset() {
 	*x = Round{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[72]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7865,7 +7994,7 @@ func (x *Round) String() string {
 func (*Round) ProtoMessage() {}
 
 func (x *Round) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[72]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7878,7 +8007,7 @@ func (x *Round) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Round.ProtoReflect.Descriptor instead.
 func (*Round) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{72}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *Round) GetNumber() uint64 {
@@ -7902,7 +8031,7 @@ type Assignment struct {
 
 func (x *Assignment) Reset() {
 	*x = Assignment{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[73]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7914,7 +8043,7 @@ func (x *Assignment) String() string {
 func (*Assignment) ProtoMessage() {}
 
 func (x *Assignment) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[73]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7927,7 +8056,7 @@ func (x *Assignment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Assignment.ProtoReflect.Descriptor instead.
 func (*Assignment) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{73}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *Assignment) GetManifest() *Manifest {
@@ -7985,7 +8114,7 @@ type Snapshot struct {
 
 func (x *Snapshot) Reset() {
 	*x = Snapshot{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[74]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7997,7 +8126,7 @@ func (x *Snapshot) String() string {
 func (*Snapshot) ProtoMessage() {}
 
 func (x *Snapshot) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[74]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8010,7 +8139,7 @@ func (x *Snapshot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Snapshot.ProtoReflect.Descriptor instead.
 func (*Snapshot) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{74}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *Snapshot) GetTerm() uint64 {
@@ -8079,7 +8208,7 @@ type Committed struct {
 
 func (x *Committed) Reset() {
 	*x = Committed{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[75]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8091,7 +8220,7 @@ func (x *Committed) String() string {
 func (*Committed) ProtoMessage() {}
 
 func (x *Committed) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[75]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8104,7 +8233,7 @@ func (x *Committed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Committed.ProtoReflect.Descriptor instead.
 func (*Committed) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{75}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *Committed) GetManifest() *Manifest {
@@ -8133,7 +8262,7 @@ type Notice struct {
 
 func (x *Notice) Reset() {
 	*x = Notice{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[76]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8145,7 +8274,7 @@ func (x *Notice) String() string {
 func (*Notice) ProtoMessage() {}
 
 func (x *Notice) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[76]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8158,7 +8287,7 @@ func (x *Notice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Notice.ProtoReflect.Descriptor instead.
 func (*Notice) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{76}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *Notice) GetTerm() uint64 {
@@ -8238,7 +8367,7 @@ type ShuffleBlock struct {
 
 func (x *ShuffleBlock) Reset() {
 	*x = ShuffleBlock{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[77]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8250,7 +8379,7 @@ func (x *ShuffleBlock) String() string {
 func (*ShuffleBlock) ProtoMessage() {}
 
 func (x *ShuffleBlock) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[77]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8263,7 +8392,7 @@ func (x *ShuffleBlock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShuffleBlock.ProtoReflect.Descriptor instead.
 func (*ShuffleBlock) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{77}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *ShuffleBlock) GetReader() uint32 {
@@ -8314,7 +8443,7 @@ type InputProgress struct {
 
 func (x *InputProgress) Reset() {
 	*x = InputProgress{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[78]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8326,7 +8455,7 @@ func (x *InputProgress) String() string {
 func (*InputProgress) ProtoMessage() {}
 
 func (x *InputProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[78]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8339,7 +8468,7 @@ func (x *InputProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InputProgress.ProtoReflect.Descriptor instead.
 func (*InputProgress) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{78}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *InputProgress) GetStage() uint32 {
@@ -8384,7 +8513,7 @@ type TimeSummary struct {
 
 func (x *TimeSummary) Reset() {
 	*x = TimeSummary{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[79]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8396,7 +8525,7 @@ func (x *TimeSummary) String() string {
 func (*TimeSummary) ProtoMessage() {}
 
 func (x *TimeSummary) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[79]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8409,7 +8538,7 @@ func (x *TimeSummary) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TimeSummary.ProtoReflect.Descriptor instead.
 func (*TimeSummary) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{79}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *TimeSummary) GetVersion() uint64 {
@@ -8457,7 +8586,7 @@ type Consumed struct {
 
 func (x *Consumed) Reset() {
 	*x = Consumed{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[80]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8469,7 +8598,7 @@ func (x *Consumed) String() string {
 func (*Consumed) ProtoMessage() {}
 
 func (x *Consumed) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[80]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8482,7 +8611,7 @@ func (x *Consumed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Consumed.ProtoReflect.Descriptor instead.
 func (*Consumed) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{80}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *Consumed) GetObject() string {
@@ -8503,7 +8632,7 @@ type CompactionTask struct {
 
 func (x *CompactionTask) Reset() {
 	*x = CompactionTask{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[81]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8515,7 +8644,7 @@ func (x *CompactionTask) String() string {
 func (*CompactionTask) ProtoMessage() {}
 
 func (x *CompactionTask) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[81]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8528,7 +8657,7 @@ func (x *CompactionTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CompactionTask.ProtoReflect.Descriptor instead.
 func (*CompactionTask) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{81}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *CompactionTask) GetCompaction() *Compaction {
@@ -8560,7 +8689,7 @@ type Stop struct {
 
 func (x *Stop) Reset() {
 	*x = Stop{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[82]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8572,7 +8701,7 @@ func (x *Stop) String() string {
 func (*Stop) ProtoMessage() {}
 
 func (x *Stop) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[82]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8585,7 +8714,7 @@ func (x *Stop) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stop.ProtoReflect.Descriptor instead.
 func (*Stop) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{82}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *Stop) GetReason() string {
@@ -8636,7 +8765,7 @@ type FromWorker struct {
 
 func (x *FromWorker) Reset() {
 	*x = FromWorker{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[83]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8648,7 +8777,7 @@ func (x *FromWorker) String() string {
 func (*FromWorker) ProtoMessage() {}
 
 func (x *FromWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[83]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8661,7 +8790,7 @@ func (x *FromWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FromWorker.ProtoReflect.Descriptor instead.
 func (*FromWorker) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{83}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *FromWorker) GetMessage() isFromWorker_Message {
@@ -8807,7 +8936,7 @@ type Part struct {
 
 func (x *Part) Reset() {
 	*x = Part{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[84]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8819,7 +8948,7 @@ func (x *Part) String() string {
 func (*Part) ProtoMessage() {}
 
 func (x *Part) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[84]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8832,7 +8961,7 @@ func (x *Part) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Part.ProtoReflect.Descriptor instead.
 func (*Part) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{84}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *Part) GetBody() []byte {
@@ -8859,7 +8988,7 @@ type Leave struct {
 
 func (x *Leave) Reset() {
 	*x = Leave{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[85]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8871,7 +9000,7 @@ func (x *Leave) String() string {
 func (*Leave) ProtoMessage() {}
 
 func (x *Leave) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[85]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8884,7 +9013,7 @@ func (x *Leave) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Leave.ProtoReflect.Descriptor instead.
 func (*Leave) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{85}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{87}
 }
 
 // Register announces a worker that has just connected, or whose group has failed.
@@ -8903,7 +9032,7 @@ type Register struct {
 
 func (x *Register) Reset() {
 	*x = Register{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[86]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8915,7 +9044,7 @@ func (x *Register) String() string {
 func (*Register) ProtoMessage() {}
 
 func (x *Register) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[86]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8928,7 +9057,7 @@ func (x *Register) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Register.ProtoReflect.Descriptor instead.
 func (*Register) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{86}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *Register) GetWorker() string {
@@ -8991,8 +9120,9 @@ type Progress struct {
 	Ended      bool                   `protobuf:"varint,5,opt,name=ended,proto3" json:"ended,omitempty"` // the group's sources have ended
 	Load       *Load                  `protobuf:"bytes,6,opt,name=load,proto3" json:"load,omitempty"`
 	Urgent     bool                   `protobuf:"varint,7,opt,name=urgent,proto3" json:"urgent,omitempty"` // its memory is full of uncommitted changes: take a snapshot at once
-	// The latest round whose end every split of the group has reached. 0: none yet.
+	// The latest round whose input the group has read for the results that serve. 0: none yet.
 	CaughtUp    uint64 `protobuf:"varint,8,opt,name=caught_up,json=caughtUp,proto3" json:"caught_up,omitempty"`
+	Building    bool   `protobuf:"varint,13,opt,name=building,proto3" json:"building,omitempty"`       // backfills, copies or sources that only builds read have yet to catch up
 	Discoveries uint64 `protobuf:"varint,10,opt,name=discoveries,proto3" json:"discoveries,omitempty"` // that had added splits by then; see checkpoint.Discoveries
 	// A manifest of this generation has the input of that round if its epoch is at least this.
 	CoveredBy     uint64 `protobuf:"varint,11,opt,name=covered_by,json=coveredBy,proto3" json:"covered_by,omitempty"`
@@ -9006,7 +9136,7 @@ type Progress struct {
 
 func (x *Progress) Reset() {
 	*x = Progress{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[87]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9018,7 +9148,7 @@ func (x *Progress) String() string {
 func (*Progress) ProtoMessage() {}
 
 func (x *Progress) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[87]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9031,7 +9161,7 @@ func (x *Progress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Progress.ProtoReflect.Descriptor instead.
 func (*Progress) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{87}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *Progress) GetGeneration() uint64 {
@@ -9088,6 +9218,13 @@ func (x *Progress) GetCaughtUp() uint64 {
 		return x.CaughtUp
 	}
 	return 0
+}
+
+func (x *Progress) GetBuilding() bool {
+	if x != nil {
+		return x.Building
+	}
+	return false
 }
 
 func (x *Progress) GetDiscoveries() uint64 {
@@ -9147,7 +9284,7 @@ type Rejection struct {
 
 func (x *Rejection) Reset() {
 	*x = Rejection{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[88]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9159,7 +9296,7 @@ func (x *Rejection) String() string {
 func (*Rejection) ProtoMessage() {}
 
 func (x *Rejection) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[88]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9172,7 +9309,7 @@ func (x *Rejection) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rejection.ProtoReflect.Descriptor instead.
 func (*Rejection) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{88}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *Rejection) GetOperator() string {
@@ -9225,7 +9362,7 @@ type Load struct {
 
 func (x *Load) Reset() {
 	*x = Load{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[89]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9237,7 +9374,7 @@ func (x *Load) String() string {
 func (*Load) ProtoMessage() {}
 
 func (x *Load) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[89]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9250,7 +9387,7 @@ func (x *Load) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Load.ProtoReflect.Descriptor instead.
 func (*Load) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{89}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *Load) GetSplits() []*SplitLoad {
@@ -9329,7 +9466,7 @@ type RetainedLog struct {
 
 func (x *RetainedLog) Reset() {
 	*x = RetainedLog{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[90]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9341,7 +9478,7 @@ func (x *RetainedLog) String() string {
 func (*RetainedLog) ProtoMessage() {}
 
 func (x *RetainedLog) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[90]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9354,7 +9491,7 @@ func (x *RetainedLog) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetainedLog.ProtoReflect.Descriptor instead.
 func (*RetainedLog) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{90}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *RetainedLog) GetSource() string {
@@ -9397,7 +9534,7 @@ type KeySample struct {
 
 func (x *KeySample) Reset() {
 	*x = KeySample{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[91]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9409,7 +9546,7 @@ func (x *KeySample) String() string {
 func (*KeySample) ProtoMessage() {}
 
 func (x *KeySample) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[91]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9422,7 +9559,7 @@ func (x *KeySample) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeySample.ProtoReflect.Descriptor instead.
 func (*KeySample) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{91}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *KeySample) GetStage() uint32 {
@@ -9458,7 +9595,7 @@ type KeyShare struct {
 
 func (x *KeyShare) Reset() {
 	*x = KeyShare{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[92]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9470,7 +9607,7 @@ func (x *KeyShare) String() string {
 func (*KeyShare) ProtoMessage() {}
 
 func (x *KeyShare) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[92]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9483,7 +9620,7 @@ func (x *KeyShare) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeyShare.ProtoReflect.Descriptor instead.
 func (*KeyShare) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{92}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *KeyShare) GetHash() uint64 {
@@ -9520,7 +9657,7 @@ type Outage struct {
 
 func (x *Outage) Reset() {
 	*x = Outage{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[93]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9532,7 +9669,7 @@ func (x *Outage) String() string {
 func (*Outage) ProtoMessage() {}
 
 func (x *Outage) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[93]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9545,7 +9682,7 @@ func (x *Outage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Outage.ProtoReflect.Descriptor instead.
 func (*Outage) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{93}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *Outage) GetName() string {
@@ -9594,7 +9731,7 @@ type SplitLoad struct {
 
 func (x *SplitLoad) Reset() {
 	*x = SplitLoad{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[94]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9606,7 +9743,7 @@ func (x *SplitLoad) String() string {
 func (*SplitLoad) ProtoMessage() {}
 
 func (x *SplitLoad) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[94]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9619,7 +9756,7 @@ func (x *SplitLoad) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SplitLoad.ProtoReflect.Descriptor instead.
 func (*SplitLoad) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{94}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *SplitLoad) GetSource() string {
@@ -9707,7 +9844,7 @@ type LaneLoad struct {
 
 func (x *LaneLoad) Reset() {
 	*x = LaneLoad{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[95]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9719,7 +9856,7 @@ func (x *LaneLoad) String() string {
 func (*LaneLoad) ProtoMessage() {}
 
 func (x *LaneLoad) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[95]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9732,7 +9869,7 @@ func (x *LaneLoad) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LaneLoad.ProtoReflect.Descriptor instead.
 func (*LaneLoad) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{95}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *LaneLoad) GetStage() uint32 {
@@ -9831,7 +9968,7 @@ type OperatorLoad struct {
 
 func (x *OperatorLoad) Reset() {
 	*x = OperatorLoad{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[96]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9843,7 +9980,7 @@ func (x *OperatorLoad) String() string {
 func (*OperatorLoad) ProtoMessage() {}
 
 func (x *OperatorLoad) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[96]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9856,7 +9993,7 @@ func (x *OperatorLoad) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OperatorLoad.ProtoReflect.Descriptor instead.
 func (*OperatorLoad) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{96}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *OperatorLoad) GetName() string {
@@ -9885,7 +10022,7 @@ type Failed struct {
 
 func (x *Failed) Reset() {
 	*x = Failed{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[97]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9897,7 +10034,7 @@ func (x *Failed) String() string {
 func (*Failed) ProtoMessage() {}
 
 func (x *Failed) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[97]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9910,7 +10047,7 @@ func (x *Failed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Failed.ProtoReflect.Descriptor instead.
 func (*Failed) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{97}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *Failed) GetError() string {
@@ -9938,7 +10075,7 @@ var File_checkpoint_pb_checkpoint_proto protoreflect.FileDescriptor
 
 const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\n" +
-	"\x1echeckpoint/pb/checkpoint.proto\x12\x13sabot.checkpoint.v1\"\x9b\x13\n" +
+	"\x1echeckpoint/pb/checkpoint.proto\x12\x13sabot.checkpoint.v1\"\x94\x13\n" +
 	"\bManifest\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x10\n" +
 	"\x03job\x18\x02 \x01(\tR\x03job\x12\x10\n" +
@@ -9989,8 +10126,8 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\x10failing_since_us\x18\xb5\x01 \x01(\x03R\x0efailingSinceUs\x128\n" +
 	"\x06latest\x18\xb6\x01 \x03(\v2\x1f.sabot.checkpoint.v1.LatestRowsR\x06latest\x123\n" +
 	"\x06replay\x18P \x01(\v2\x1b.sabot.checkpoint.v1.ReplayR\x06replay\x12:\n" +
-	"\x06undone\x18Q \x03(\v2\".sabot.checkpoint.v1.SnapshotRangeR\x06undone\x123\n" +
-	"\x04held\x18\xc8\x01 \x01(\v2\x1e.sabot.checkpoint.v1.HeldViewsR\x04held\x12\x1d\n" +
+	"\x06undone\x18Q \x03(\v2\".sabot.checkpoint.v1.SnapshotRangeR\x06undone\x12G\n" +
+	"\vtransaction\x18\xc8\x01 \x01(\v2$.sabot.checkpoint.v1.OpenTransactionR\vtransaction\x12\x1d\n" +
 	"\tcongested\x18\xf0\x01 \x03(\tR\tcongested\x125\n" +
 	"\x16failures_await_sources\x18\xe6\x01 \x01(\bR\x14failuresAwaitSources\x12:\n" +
 	"\brecovery\x18\xfa\x01 \x01(\v2\x1d.sabot.checkpoint.v1.RecoveryR\brecovery\x124\n" +
@@ -10001,12 +10138,10 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\n" +
 	"definition\x18\xa4\x03 \x01(\v2\".sabot.checkpoint.v1.DefinitionRefR\n" +
 	"definition\x121\n" +
-	"\x05build\x18\xb8\x03 \x01(\v2\x1a.sabot.checkpoint.v1.BuildR\x05build\x12\x1f\n" +
-	"\vviews_empty\x18_ \x01(\bR\n" +
-	"viewsEmpty\x12\x18\n" +
+	"\x05build\x18\xb8\x03 \x01(\v2\x1a.sabot.checkpoint.v1.BuildR\x05build\x12\x18\n" +
 	"\acopying\x18` \x03(\tR\acopying\x12:\n" +
 	"\binstance\x18\xf4\x03 \x01(\v2\x1d.sabot.checkpoint.v1.InstanceR\binstance\x126\n" +
-	"\aresults\x18\x88\x04 \x03(\v2\x1b.sabot.checkpoint.v1.ResultR\aresultsJ\x06\b\xb9\x03\x10\xba\x03\"\xeb\x01\n" +
+	"\aresults\x18\x88\x04 \x03(\v2\x1b.sabot.checkpoint.v1.ResultR\aresultsJ\x04\b_\x10`J\x06\b\xb9\x03\x10\xba\x03\"\xf3\x02\n" +
 	"\x06Result\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x06R\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1a\n" +
@@ -10015,7 +10150,12 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\afailure\x18\x05 \x01(\v2\".sabot.checkpoint.v1.ResultFailureR\afailure\x12\x1a\n" +
 	"\bfailures\x18\x06 \x01(\rR\bfailures\x12\x1b\n" +
 	"\tfailed_us\x18\a \x01(\x03R\bfailedUs\x12\x16\n" +
-	"\x06mirror\x18\b \x01(\tR\x06mirror\"\xe2\x02\n" +
+	"\x06mirror\x18\b \x01(\tR\x06mirror\x12!\n" +
+	"\fwork_seconds\x18\f \x01(\x02R\vworkSeconds\x121\n" +
+	"\x04rows\x18\t \x01(\v2\x1d.sabot.checkpoint.v1.HeldRowsR\x04rows\x12\x16\n" +
+	"\x06awaits\x18\n" +
+	" \x03(\tR\x06awaits\x12\x18\n" +
+	"\aindexes\x18\v \x03(\tR\aindexes\"\xb1\x02\n" +
 	"\rResultFailure\x12\x14\n" +
 	"\x05error\x18\x01 \x01(\tR\x05error\x12:\n" +
 	"\x05cause\x18\x02 \x01(\x0e2$.sabot.checkpoint.v1.Rejection.CauseR\x05cause\x12\x1e\n" +
@@ -10023,12 +10163,11 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"definition\x18\x03 \x01(\tR\n" +
 	"definition\x12\x14\n" +
 	"\x05views\x18\x04 \x03(\tR\x05views\x12\x17\n" +
-	"\amax_bad\x18\x05 \x01(\x01R\x06maxBad\x125\n" +
-	"\x04rows\x18\x06 \x01(\v2!.sabot.checkpoint.v1.ReplacedViewR\x04rows\x12:\n" +
+	"\amax_bad\x18\x05 \x01(\x01R\x06maxBad\x12:\n" +
 	"\x06inputs\x18\a \x03(\v2\".sabot.checkpoint.v1.RequiredInputR\x06inputs\x12\x1f\n" +
 	"\vloses_input\x18\b \x01(\bR\n" +
 	"losesInput\x12\x1c\n" +
-	"\tsavepoint\x18\t \x01(\tR\tsavepoint\"C\n" +
+	"\tsavepoint\x18\t \x01(\tR\tsavepointJ\x04\b\x06\x10\a\"C\n" +
 	"\rRequiredInput\x12\x1a\n" +
 	"\blocation\x18\x01 \x01(\tR\blocation\x12\x16\n" +
 	"\x06splits\x18\x02 \x03(\tR\x06splits\"\xdd\x02\n" +
@@ -10057,15 +10196,14 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\x06access\x18\x05 \x01(\tR\x06access\x12\x18\n" +
 	"\aremoval\x18\x06 \x01(\tR\aremoval\x12\x1a\n" +
 	"\bborrowed\x18\a \x01(\bR\bborrowed\x12\x16\n" +
-	"\x06unused\x18\b \x01(\bR\x06unused\"\x96\x02\n" +
+	"\x06unused\x18\b \x01(\bR\x06unused\"\xdd\x01\n" +
 	"\x05Build\x12\x18\n" +
 	"\aresults\x18\x01 \x03(\tR\aresults\x12\x18\n" +
 	"\asources\x18\x02 \x03(\tR\asources\x12;\n" +
-	"\tbackfills\x18\x03 \x03(\v2\x1d.sabot.checkpoint.v1.BackfillR\tbackfills\x12=\n" +
-	"\breplaced\x18\x04 \x03(\v2!.sabot.checkpoint.v1.ReplacedViewR\breplaced\x12\x14\n" +
+	"\tbackfills\x18\x03 \x03(\v2\x1d.sabot.checkpoint.v1.BackfillR\tbackfills\x12\x14\n" +
 	"\x05whole\x18\x05 \x03(\tR\x05whole\x12/\n" +
 	"\x05swaps\x18\x06 \x03(\v2\x19.sabot.checkpoint.v1.SwapR\x05swaps\x12\x16\n" +
-	"\x06starts\x18\a \x01(\rR\x06starts\"X\n" +
+	"\x06starts\x18\a \x01(\rR\x06startsJ\x04\b\x04\x10\x05\"X\n" +
 	"\x04Swap\x12\x18\n" +
 	"\aresults\x18\x01 \x03(\tR\aresults\x12\x18\n" +
 	"\asources\x18\x02 \x03(\tR\asources\x12\x1c\n" +
@@ -10076,16 +10214,21 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\x05waits\x18\x03 \x01(\bR\x05waits\"+\n" +
 	"\tHashRange\x12\x0e\n" +
 	"\x02lo\x18\x01 \x01(\x04R\x02lo\x12\x0e\n" +
-	"\x02hi\x18\x02 \x01(\x04R\x02hi\"\x9c\x02\n" +
-	"\fReplacedView\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
+	"\x02hi\x18\x02 \x01(\x04R\x02hi\"\xcf\x02\n" +
+	"\bHeldRows\x120\n" +
+	"\x05stage\x18\x01 \x01(\v2\x1a.sabot.checkpoint.v1.StageR\x05stage\x12D\n" +
+	"\aindexes\x18\x02 \x03(\v2*.sabot.checkpoint.v1.HeldRows.IndexesEntryR\aindexes\x12\x14\n" +
+	"\x05epoch\x18\x03 \x01(\x04R\x05epoch\x12!\n" +
+	"\fcommitted_us\x18\x04 \x01(\x03R\vcommittedUs\x12:\n" +
+	"\aearlier\x18\x05 \x01(\v2 .sabot.checkpoint.v1.EarlierViewR\aearlier\x1aV\n" +
+	"\fIndexesEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x120\n" +
+	"\x05value\x18\x02 \x01(\v2\x1a.sabot.checkpoint.v1.StageR\x05value:\x028\x01\"\x9c\x01\n" +
+	"\vEarlierView\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\x06R\x02id\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\fR\x04node\x120\n" +
-	"\x05table\x18\x03 \x01(\v2\x1a.sabot.checkpoint.v1.TableR\x05table\x120\n" +
-	"\x05stage\x18\x04 \x01(\v2\x1a.sabot.checkpoint.v1.StageR\x05stage\x12\x14\n" +
-	"\x05epoch\x18\x05 \x01(\x04R\x05epoch\x12!\n" +
-	"\fcommitted_us\x18\x06 \x01(\x03R\vcommittedUs\x12\x0e\n" +
-	"\x02id\x18\a \x01(\x06R\x02id\x127\n" +
-	"\aomitted\x18\b \x01(\v2\x1d.sabot.checkpoint.v1.OmissionR\aomitted\"\xcd\x02\n" +
+	"\x05table\x18\x03 \x01(\v2\x1a.sabot.checkpoint.v1.TableR\x05table\x127\n" +
+	"\aomitted\x18\x04 \x01(\v2\x1d.sabot.checkpoint.v1.OmissionR\aomitted\"\xcd\x02\n" +
 	"\n" +
 	"Definition\x12\x12\n" +
 	"\x04plan\x18\x01 \x01(\fR\x04plan\x122\n" +
@@ -10126,11 +10269,11 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"from_start\x18\x01 \x01(\bR\tfromStart\"<\n" +
 	"\x06Damage\x12\x18\n" +
 	"\aobjects\x18\x01 \x01(\x03R\aobjects\x12\x18\n" +
-	"\aexample\x18\x02 \x01(\tR\aexample\"y\n" +
-	"\tHeldViews\x12\x14\n" +
-	"\x05epoch\x18\x01 \x01(\x04R\x05epoch\x122\n" +
-	"\x06stages\x18\x02 \x03(\v2\x1a.sabot.checkpoint.v1.StageR\x06stages\x12\"\n" +
-	"\fcommitted_us\x18\xa4\x03 \x01(\x03R\vcommittedUs\"\xf0\x01\n" +
+	"\aexample\x18\x02 \x01(\tR\aexample\"k\n" +
+	"\x0fOpenTransaction\x12\x14\n" +
+	"\x05epoch\x18\x01 \x01(\x04R\x05epoch\x12\"\n" +
+	"\fcommitted_us\x18\xa4\x03 \x01(\x03R\vcommittedUs\x12\x18\n" +
+	"\asources\x18\x03 \x03(\tR\asourcesJ\x04\b\x02\x10\x03\"\xae\x02\n" +
 	"\aViewLog\x12\x14\n" +
 	"\x05table\x18\x01 \x01(\tR\x05table\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x14\n" +
@@ -10142,7 +10285,8 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"incomplete\x18\a \x01(\bR\n" +
 	"incomplete\x12\x1d\n" +
 	"\n" +
-	"history_us\x18\b \x01(\x03R\thistoryUs\"\xb6\x01\n" +
+	"history_us\x18\b \x01(\x03R\thistoryUs\x12<\n" +
+	"\askipped\x18\t \x03(\v2\".sabot.checkpoint.v1.SnapshotRangeR\askipped\"\xb6\x01\n" +
 	"\bLogPiece\x126\n" +
 	"\asection\x18\x01 \x01(\v2\x1c.sabot.checkpoint.v1.SectionR\asection\x12\x14\n" +
 	"\x05first\x18\x02 \x01(\x04R\x05first\x12\x12\n" +
@@ -10530,7 +10674,7 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\aexample\x18\x04 \x01(\tR\aexample\"<\n" +
 	"\fUnknownField\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
-	"\arecords\x18\x02 \x01(\x03R\arecords\"\xce\r\n" +
+	"\arecords\x18\x02 \x01(\x03R\arecords\"\x96\x0e\n" +
 	"\x06Report\x12\x14\n" +
 	"\x05group\x18\x01 \x01(\rR\x05group\x12\x12\n" +
 	"\x04term\x18\x02 \x01(\x04R\x04term\x12\x1e\n" +
@@ -10557,11 +10701,12 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\fdead_written\x18\x14 \x03(\v2\x1c.sabot.checkpoint.v1.DeadKeyR\vdeadWritten\x12\x14\n" +
 	"\x05swept\x18\x15 \x01(\bR\x05swept\x12%\n" +
 	"\x0etimers_dropped\x18\x16 \x01(\x03R\rtimersDropped\x12\x18\n" +
-	"\apartial\x18\x1b \x01(\bR\apartial\x12(\n" +
+	"\apartial\x18\x1b \x01(\bR\apartial\x12!\n" +
+	"\fopen_sources\x18\x1d \x03(\tR\vopenSources\x12(\n" +
 	"\x0fdiffering_twins\x18\x88\x04 \x03(\tR\x0edifferingTwins\x12&\n" +
 	"\x0ebehind_sources\x18\x89\x04 \x03(\tR\rbehindSources\x12\x17\n" +
-	"\x06behind\x18\xe6\x01 \x01(\bR\x06behind\x12\x18\n" +
-	"\acopying\x18_ \x03(\tR\acopying\x12\x1f\n" +
+	"\x06behind\x18\xe6\x01 \x01(\bR\x06behind\x127\n" +
+	"\x06copies\x18` \x03(\v2\x1f.sabot.checkpoint.v1.ReportCopyR\x06copies\x12\x1f\n" +
 	"\vfail_on_bad\x18\xe7\x01 \x01(\bR\tfailOnBad\x12\x1d\n" +
 	"\n" +
 	"swept_last\x18\x18 \x01(\bR\tsweptLast\x12\x12\n" +
@@ -10579,7 +10724,11 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"log_merges\x18\x91\x03 \x03(\v2\x1d.sabot.checkpoint.v1.LogMergeR\tlogMerges\x1a;\n" +
 	"\rCaughtUpEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\bR\x05value:\x028\x01J\x04\b\x1c\x10\x1d\"z\n" +
+	"\x05value\x18\x02 \x01(\bR\x05value:\x028\x01J\x04\b\x1c\x10\x1dJ\x04\b_\x10`\"B\n" +
+	"\n" +
+	"ReportCopy\x12\x16\n" +
+	"\x06source\x18\x01 \x01(\tR\x06source\x12\x1c\n" +
+	"\toperators\x18\x02 \x03(\tR\toperators\"z\n" +
 	"\tReportLog\x12\x14\n" +
 	"\x05table\x18\x01 \x01(\tR\x05table\x12\x1d\n" +
 	"\n" +
@@ -10778,7 +10927,7 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\tlisteners\x18\xff\x03 \x03(\v2,.sabot.checkpoint.v1.Register.ListenersEntryR\tlisteners\x1a<\n" +
 	"\x0eListenersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x90\x03\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xac\x03\n" +
 	"\bProgress\x12\x1e\n" +
 	"\n" +
 	"generation\x18\x01 \x01(\x04R\n" +
@@ -10789,7 +10938,8 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\x05ended\x18\x05 \x01(\bR\x05ended\x12-\n" +
 	"\x04load\x18\x06 \x01(\v2\x19.sabot.checkpoint.v1.LoadR\x04load\x12\x16\n" +
 	"\x06urgent\x18\a \x01(\bR\x06urgent\x12\x1b\n" +
-	"\tcaught_up\x18\b \x01(\x04R\bcaughtUp\x12 \n" +
+	"\tcaught_up\x18\b \x01(\x04R\bcaughtUp\x12\x1a\n" +
+	"\bbuilding\x18\r \x01(\bR\bbuilding\x12 \n" +
 	"\vdiscoveries\x18\n" +
 	" \x01(\x04R\vdiscoveries\x12\x1d\n" +
 	"\n" +
@@ -10910,7 +11060,7 @@ func file_checkpoint_pb_checkpoint_proto_rawDescGZIP() []byte {
 }
 
 var file_checkpoint_pb_checkpoint_proto_enumTypes = make([]protoimpl.EnumInfo, 6)
-var file_checkpoint_pb_checkpoint_proto_msgTypes = make([]protoimpl.MessageInfo, 101)
+var file_checkpoint_pb_checkpoint_proto_msgTypes = make([]protoimpl.MessageInfo, 104)
 var file_checkpoint_pb_checkpoint_proto_goTypes = []any{
 	(Evolution)(0),            // 0: sabot.checkpoint.v1.Evolution
 	(Role)(0),                 // 1: sabot.checkpoint.v1.Role
@@ -10929,255 +11079,261 @@ var file_checkpoint_pb_checkpoint_proto_goTypes = []any{
 	(*Swap)(nil),              // 14: sabot.checkpoint.v1.Swap
 	(*Backfill)(nil),          // 15: sabot.checkpoint.v1.Backfill
 	(*HashRange)(nil),         // 16: sabot.checkpoint.v1.HashRange
-	(*ReplacedView)(nil),      // 17: sabot.checkpoint.v1.ReplacedView
-	(*Definition)(nil),        // 18: sabot.checkpoint.v1.Definition
-	(*DefinitionRef)(nil),     // 19: sabot.checkpoint.v1.DefinitionRef
-	(*ObsoleteManifest)(nil),  // 20: sabot.checkpoint.v1.ObsoleteManifest
-	(*SinkRecord)(nil),        // 21: sabot.checkpoint.v1.SinkRecord
-	(*Recovery)(nil),          // 22: sabot.checkpoint.v1.Recovery
-	(*Damage)(nil),            // 23: sabot.checkpoint.v1.Damage
-	(*HeldViews)(nil),         // 24: sabot.checkpoint.v1.HeldViews
-	(*ViewLog)(nil),           // 25: sabot.checkpoint.v1.ViewLog
-	(*LogPiece)(nil),          // 26: sabot.checkpoint.v1.LogPiece
-	(*Suspended)(nil),         // 27: sabot.checkpoint.v1.Suspended
-	(*Incident)(nil),          // 28: sabot.checkpoint.v1.Incident
-	(*Failures)(nil),          // 29: sabot.checkpoint.v1.Failures
-	(*LatestRows)(nil),        // 30: sabot.checkpoint.v1.LatestRows
-	(*DisplayRow)(nil),        // 31: sabot.checkpoint.v1.DisplayRow
-	(*Described)(nil),         // 32: sabot.checkpoint.v1.Described
-	(*History)(nil),           // 33: sabot.checkpoint.v1.History
-	(*Sample)(nil),            // 34: sabot.checkpoint.v1.Sample
-	(*SnapshotTimes)(nil),     // 35: sabot.checkpoint.v1.SnapshotTimes
-	(*Table)(nil),             // 36: sabot.checkpoint.v1.Table
-	(*SharedGroups)(nil),      // 37: sabot.checkpoint.v1.SharedGroups
-	(*Term)(nil),              // 38: sabot.checkpoint.v1.Term
-	(*Timer)(nil),             // 39: sabot.checkpoint.v1.Timer
-	(*Column)(nil),            // 40: sabot.checkpoint.v1.Column
-	(*Aggregate)(nil),         // 41: sabot.checkpoint.v1.Aggregate
-	(*Pin)(nil),               // 42: sabot.checkpoint.v1.Pin
-	(*Object)(nil),            // 43: sabot.checkpoint.v1.Object
-	(*Source)(nil),            // 44: sabot.checkpoint.v1.Source
-	(*SchemaUse)(nil),         // 45: sabot.checkpoint.v1.SchemaUse
-	(*ColumnPresence)(nil),    // 46: sabot.checkpoint.v1.ColumnPresence
-	(*Archive)(nil),           // 47: sabot.checkpoint.v1.Archive
-	(*Split)(nil),             // 48: sabot.checkpoint.v1.Split
-	(*PendingWatermarks)(nil), // 49: sabot.checkpoint.v1.PendingWatermarks
-	(*Stage)(nil),             // 50: sabot.checkpoint.v1.Stage
-	(*Partition)(nil),         // 51: sabot.checkpoint.v1.Partition
-	(*Reference)(nil),         // 52: sabot.checkpoint.v1.Reference
-	(*Group)(nil),             // 53: sabot.checkpoint.v1.Group
-	(*Output)(nil),            // 54: sabot.checkpoint.v1.Output
-	(*Section)(nil),           // 55: sabot.checkpoint.v1.Section
-	(*DeadSection)(nil),       // 56: sabot.checkpoint.v1.DeadSection
-	(*OperatorCounts)(nil),    // 57: sabot.checkpoint.v1.OperatorCounts
-	(*Omission)(nil),          // 58: sabot.checkpoint.v1.Omission
-	(*EnumLabel)(nil),         // 59: sabot.checkpoint.v1.EnumLabel
-	(*FailingRows)(nil),       // 60: sabot.checkpoint.v1.FailingRows
-	(*FailureCause)(nil),      // 61: sabot.checkpoint.v1.FailureCause
-	(*UnknownField)(nil),      // 62: sabot.checkpoint.v1.UnknownField
-	(*Report)(nil),            // 63: sabot.checkpoint.v1.Report
-	(*ReportLog)(nil),         // 64: sabot.checkpoint.v1.ReportLog
-	(*LogMerge)(nil),          // 65: sabot.checkpoint.v1.LogMerge
-	(*ReportSplit)(nil),       // 66: sabot.checkpoint.v1.ReportSplit
-	(*ReportPartition)(nil),   // 67: sabot.checkpoint.v1.ReportPartition
-	(*Expiry)(nil),            // 68: sabot.checkpoint.v1.Expiry
-	(*ReportOutput)(nil),      // 69: sabot.checkpoint.v1.ReportOutput
-	(*SectionCompaction)(nil), // 70: sabot.checkpoint.v1.SectionCompaction
-	(*OutputKey)(nil),         // 71: sabot.checkpoint.v1.OutputKey
-	(*Replay)(nil),            // 72: sabot.checkpoint.v1.Replay
-	(*SnapshotRange)(nil),     // 73: sabot.checkpoint.v1.SnapshotRange
-	(*VoidOutputs)(nil),       // 74: sabot.checkpoint.v1.VoidOutputs
-	(*DeadKey)(nil),           // 75: sabot.checkpoint.v1.DeadKey
-	(*Compaction)(nil),        // 76: sabot.checkpoint.v1.Compaction
-	(*ToWorker)(nil),          // 77: sabot.checkpoint.v1.ToWorker
-	(*Round)(nil),             // 78: sabot.checkpoint.v1.Round
-	(*Assignment)(nil),        // 79: sabot.checkpoint.v1.Assignment
-	(*Snapshot)(nil),          // 80: sabot.checkpoint.v1.Snapshot
-	(*Committed)(nil),         // 81: sabot.checkpoint.v1.Committed
-	(*Notice)(nil),            // 82: sabot.checkpoint.v1.Notice
-	(*ShuffleBlock)(nil),      // 83: sabot.checkpoint.v1.ShuffleBlock
-	(*InputProgress)(nil),     // 84: sabot.checkpoint.v1.InputProgress
-	(*TimeSummary)(nil),       // 85: sabot.checkpoint.v1.TimeSummary
-	(*Consumed)(nil),          // 86: sabot.checkpoint.v1.Consumed
-	(*CompactionTask)(nil),    // 87: sabot.checkpoint.v1.CompactionTask
-	(*Stop)(nil),              // 88: sabot.checkpoint.v1.Stop
-	(*FromWorker)(nil),        // 89: sabot.checkpoint.v1.FromWorker
-	(*Part)(nil),              // 90: sabot.checkpoint.v1.Part
-	(*Leave)(nil),             // 91: sabot.checkpoint.v1.Leave
-	(*Register)(nil),          // 92: sabot.checkpoint.v1.Register
-	(*Progress)(nil),          // 93: sabot.checkpoint.v1.Progress
-	(*Rejection)(nil),         // 94: sabot.checkpoint.v1.Rejection
-	(*Load)(nil),              // 95: sabot.checkpoint.v1.Load
-	(*RetainedLog)(nil),       // 96: sabot.checkpoint.v1.RetainedLog
-	(*KeySample)(nil),         // 97: sabot.checkpoint.v1.KeySample
-	(*KeyShare)(nil),          // 98: sabot.checkpoint.v1.KeyShare
-	(*Outage)(nil),            // 99: sabot.checkpoint.v1.Outage
-	(*SplitLoad)(nil),         // 100: sabot.checkpoint.v1.SplitLoad
-	(*LaneLoad)(nil),          // 101: sabot.checkpoint.v1.LaneLoad
-	(*OperatorLoad)(nil),      // 102: sabot.checkpoint.v1.OperatorLoad
-	(*Failed)(nil),            // 103: sabot.checkpoint.v1.Failed
-	nil,                       // 104: sabot.checkpoint.v1.Definition.SchemasEntry
-	nil,                       // 105: sabot.checkpoint.v1.Report.CaughtUpEntry
-	nil,                       // 106: sabot.checkpoint.v1.Register.ListenersEntry
+	(*HeldRows)(nil),          // 17: sabot.checkpoint.v1.HeldRows
+	(*EarlierView)(nil),       // 18: sabot.checkpoint.v1.EarlierView
+	(*Definition)(nil),        // 19: sabot.checkpoint.v1.Definition
+	(*DefinitionRef)(nil),     // 20: sabot.checkpoint.v1.DefinitionRef
+	(*ObsoleteManifest)(nil),  // 21: sabot.checkpoint.v1.ObsoleteManifest
+	(*SinkRecord)(nil),        // 22: sabot.checkpoint.v1.SinkRecord
+	(*Recovery)(nil),          // 23: sabot.checkpoint.v1.Recovery
+	(*Damage)(nil),            // 24: sabot.checkpoint.v1.Damage
+	(*OpenTransaction)(nil),   // 25: sabot.checkpoint.v1.OpenTransaction
+	(*ViewLog)(nil),           // 26: sabot.checkpoint.v1.ViewLog
+	(*LogPiece)(nil),          // 27: sabot.checkpoint.v1.LogPiece
+	(*Suspended)(nil),         // 28: sabot.checkpoint.v1.Suspended
+	(*Incident)(nil),          // 29: sabot.checkpoint.v1.Incident
+	(*Failures)(nil),          // 30: sabot.checkpoint.v1.Failures
+	(*LatestRows)(nil),        // 31: sabot.checkpoint.v1.LatestRows
+	(*DisplayRow)(nil),        // 32: sabot.checkpoint.v1.DisplayRow
+	(*Described)(nil),         // 33: sabot.checkpoint.v1.Described
+	(*History)(nil),           // 34: sabot.checkpoint.v1.History
+	(*Sample)(nil),            // 35: sabot.checkpoint.v1.Sample
+	(*SnapshotTimes)(nil),     // 36: sabot.checkpoint.v1.SnapshotTimes
+	(*Table)(nil),             // 37: sabot.checkpoint.v1.Table
+	(*SharedGroups)(nil),      // 38: sabot.checkpoint.v1.SharedGroups
+	(*Term)(nil),              // 39: sabot.checkpoint.v1.Term
+	(*Timer)(nil),             // 40: sabot.checkpoint.v1.Timer
+	(*Column)(nil),            // 41: sabot.checkpoint.v1.Column
+	(*Aggregate)(nil),         // 42: sabot.checkpoint.v1.Aggregate
+	(*Pin)(nil),               // 43: sabot.checkpoint.v1.Pin
+	(*Object)(nil),            // 44: sabot.checkpoint.v1.Object
+	(*Source)(nil),            // 45: sabot.checkpoint.v1.Source
+	(*SchemaUse)(nil),         // 46: sabot.checkpoint.v1.SchemaUse
+	(*ColumnPresence)(nil),    // 47: sabot.checkpoint.v1.ColumnPresence
+	(*Archive)(nil),           // 48: sabot.checkpoint.v1.Archive
+	(*Split)(nil),             // 49: sabot.checkpoint.v1.Split
+	(*PendingWatermarks)(nil), // 50: sabot.checkpoint.v1.PendingWatermarks
+	(*Stage)(nil),             // 51: sabot.checkpoint.v1.Stage
+	(*Partition)(nil),         // 52: sabot.checkpoint.v1.Partition
+	(*Reference)(nil),         // 53: sabot.checkpoint.v1.Reference
+	(*Group)(nil),             // 54: sabot.checkpoint.v1.Group
+	(*Output)(nil),            // 55: sabot.checkpoint.v1.Output
+	(*Section)(nil),           // 56: sabot.checkpoint.v1.Section
+	(*DeadSection)(nil),       // 57: sabot.checkpoint.v1.DeadSection
+	(*OperatorCounts)(nil),    // 58: sabot.checkpoint.v1.OperatorCounts
+	(*Omission)(nil),          // 59: sabot.checkpoint.v1.Omission
+	(*EnumLabel)(nil),         // 60: sabot.checkpoint.v1.EnumLabel
+	(*FailingRows)(nil),       // 61: sabot.checkpoint.v1.FailingRows
+	(*FailureCause)(nil),      // 62: sabot.checkpoint.v1.FailureCause
+	(*UnknownField)(nil),      // 63: sabot.checkpoint.v1.UnknownField
+	(*Report)(nil),            // 64: sabot.checkpoint.v1.Report
+	(*ReportCopy)(nil),        // 65: sabot.checkpoint.v1.ReportCopy
+	(*ReportLog)(nil),         // 66: sabot.checkpoint.v1.ReportLog
+	(*LogMerge)(nil),          // 67: sabot.checkpoint.v1.LogMerge
+	(*ReportSplit)(nil),       // 68: sabot.checkpoint.v1.ReportSplit
+	(*ReportPartition)(nil),   // 69: sabot.checkpoint.v1.ReportPartition
+	(*Expiry)(nil),            // 70: sabot.checkpoint.v1.Expiry
+	(*ReportOutput)(nil),      // 71: sabot.checkpoint.v1.ReportOutput
+	(*SectionCompaction)(nil), // 72: sabot.checkpoint.v1.SectionCompaction
+	(*OutputKey)(nil),         // 73: sabot.checkpoint.v1.OutputKey
+	(*Replay)(nil),            // 74: sabot.checkpoint.v1.Replay
+	(*SnapshotRange)(nil),     // 75: sabot.checkpoint.v1.SnapshotRange
+	(*VoidOutputs)(nil),       // 76: sabot.checkpoint.v1.VoidOutputs
+	(*DeadKey)(nil),           // 77: sabot.checkpoint.v1.DeadKey
+	(*Compaction)(nil),        // 78: sabot.checkpoint.v1.Compaction
+	(*ToWorker)(nil),          // 79: sabot.checkpoint.v1.ToWorker
+	(*Round)(nil),             // 80: sabot.checkpoint.v1.Round
+	(*Assignment)(nil),        // 81: sabot.checkpoint.v1.Assignment
+	(*Snapshot)(nil),          // 82: sabot.checkpoint.v1.Snapshot
+	(*Committed)(nil),         // 83: sabot.checkpoint.v1.Committed
+	(*Notice)(nil),            // 84: sabot.checkpoint.v1.Notice
+	(*ShuffleBlock)(nil),      // 85: sabot.checkpoint.v1.ShuffleBlock
+	(*InputProgress)(nil),     // 86: sabot.checkpoint.v1.InputProgress
+	(*TimeSummary)(nil),       // 87: sabot.checkpoint.v1.TimeSummary
+	(*Consumed)(nil),          // 88: sabot.checkpoint.v1.Consumed
+	(*CompactionTask)(nil),    // 89: sabot.checkpoint.v1.CompactionTask
+	(*Stop)(nil),              // 90: sabot.checkpoint.v1.Stop
+	(*FromWorker)(nil),        // 91: sabot.checkpoint.v1.FromWorker
+	(*Part)(nil),              // 92: sabot.checkpoint.v1.Part
+	(*Leave)(nil),             // 93: sabot.checkpoint.v1.Leave
+	(*Register)(nil),          // 94: sabot.checkpoint.v1.Register
+	(*Progress)(nil),          // 95: sabot.checkpoint.v1.Progress
+	(*Rejection)(nil),         // 96: sabot.checkpoint.v1.Rejection
+	(*Load)(nil),              // 97: sabot.checkpoint.v1.Load
+	(*RetainedLog)(nil),       // 98: sabot.checkpoint.v1.RetainedLog
+	(*KeySample)(nil),         // 99: sabot.checkpoint.v1.KeySample
+	(*KeyShare)(nil),          // 100: sabot.checkpoint.v1.KeyShare
+	(*Outage)(nil),            // 101: sabot.checkpoint.v1.Outage
+	(*SplitLoad)(nil),         // 102: sabot.checkpoint.v1.SplitLoad
+	(*LaneLoad)(nil),          // 103: sabot.checkpoint.v1.LaneLoad
+	(*OperatorLoad)(nil),      // 104: sabot.checkpoint.v1.OperatorLoad
+	(*Failed)(nil),            // 105: sabot.checkpoint.v1.Failed
+	nil,                       // 106: sabot.checkpoint.v1.HeldRows.IndexesEntry
+	nil,                       // 107: sabot.checkpoint.v1.Definition.SchemasEntry
+	nil,                       // 108: sabot.checkpoint.v1.Report.CaughtUpEntry
+	nil,                       // 109: sabot.checkpoint.v1.Register.ListenersEntry
 }
 var file_checkpoint_pb_checkpoint_proto_depIdxs = []int32{
-	44,  // 0: sabot.checkpoint.v1.Manifest.sources:type_name -> sabot.checkpoint.v1.Source
-	50,  // 1: sabot.checkpoint.v1.Manifest.stages:type_name -> sabot.checkpoint.v1.Stage
-	53,  // 2: sabot.checkpoint.v1.Manifest.groups:type_name -> sabot.checkpoint.v1.Group
-	54,  // 3: sabot.checkpoint.v1.Manifest.outputs:type_name -> sabot.checkpoint.v1.Output
-	43,  // 4: sabot.checkpoint.v1.Manifest.objects:type_name -> sabot.checkpoint.v1.Object
-	57,  // 5: sabot.checkpoint.v1.Manifest.operators:type_name -> sabot.checkpoint.v1.OperatorCounts
-	56,  // 6: sabot.checkpoint.v1.Manifest.dead_sections:type_name -> sabot.checkpoint.v1.DeadSection
-	42,  // 7: sabot.checkpoint.v1.Manifest.pins:type_name -> sabot.checkpoint.v1.Pin
-	36,  // 8: sabot.checkpoint.v1.Manifest.tables:type_name -> sabot.checkpoint.v1.Table
-	32,  // 9: sabot.checkpoint.v1.Manifest.described:type_name -> sabot.checkpoint.v1.Described
-	33,  // 10: sabot.checkpoint.v1.Manifest.history:type_name -> sabot.checkpoint.v1.History
-	74,  // 11: sabot.checkpoint.v1.Manifest.void_outputs:type_name -> sabot.checkpoint.v1.VoidOutputs
-	27,  // 12: sabot.checkpoint.v1.Manifest.suspended:type_name -> sabot.checkpoint.v1.Suspended
-	28,  // 13: sabot.checkpoint.v1.Manifest.incidents:type_name -> sabot.checkpoint.v1.Incident
-	30,  // 14: sabot.checkpoint.v1.Manifest.latest:type_name -> sabot.checkpoint.v1.LatestRows
-	72,  // 15: sabot.checkpoint.v1.Manifest.replay:type_name -> sabot.checkpoint.v1.Replay
-	73,  // 16: sabot.checkpoint.v1.Manifest.undone:type_name -> sabot.checkpoint.v1.SnapshotRange
-	24,  // 17: sabot.checkpoint.v1.Manifest.held:type_name -> sabot.checkpoint.v1.HeldViews
-	22,  // 18: sabot.checkpoint.v1.Manifest.recovery:type_name -> sabot.checkpoint.v1.Recovery
-	23,  // 19: sabot.checkpoint.v1.Manifest.damage:type_name -> sabot.checkpoint.v1.Damage
-	21,  // 20: sabot.checkpoint.v1.Manifest.sink_records:type_name -> sabot.checkpoint.v1.SinkRecord
-	25,  // 21: sabot.checkpoint.v1.Manifest.view_logs:type_name -> sabot.checkpoint.v1.ViewLog
-	19,  // 22: sabot.checkpoint.v1.Manifest.definition:type_name -> sabot.checkpoint.v1.DefinitionRef
+	45,  // 0: sabot.checkpoint.v1.Manifest.sources:type_name -> sabot.checkpoint.v1.Source
+	51,  // 1: sabot.checkpoint.v1.Manifest.stages:type_name -> sabot.checkpoint.v1.Stage
+	54,  // 2: sabot.checkpoint.v1.Manifest.groups:type_name -> sabot.checkpoint.v1.Group
+	55,  // 3: sabot.checkpoint.v1.Manifest.outputs:type_name -> sabot.checkpoint.v1.Output
+	44,  // 4: sabot.checkpoint.v1.Manifest.objects:type_name -> sabot.checkpoint.v1.Object
+	58,  // 5: sabot.checkpoint.v1.Manifest.operators:type_name -> sabot.checkpoint.v1.OperatorCounts
+	57,  // 6: sabot.checkpoint.v1.Manifest.dead_sections:type_name -> sabot.checkpoint.v1.DeadSection
+	43,  // 7: sabot.checkpoint.v1.Manifest.pins:type_name -> sabot.checkpoint.v1.Pin
+	37,  // 8: sabot.checkpoint.v1.Manifest.tables:type_name -> sabot.checkpoint.v1.Table
+	33,  // 9: sabot.checkpoint.v1.Manifest.described:type_name -> sabot.checkpoint.v1.Described
+	34,  // 10: sabot.checkpoint.v1.Manifest.history:type_name -> sabot.checkpoint.v1.History
+	76,  // 11: sabot.checkpoint.v1.Manifest.void_outputs:type_name -> sabot.checkpoint.v1.VoidOutputs
+	28,  // 12: sabot.checkpoint.v1.Manifest.suspended:type_name -> sabot.checkpoint.v1.Suspended
+	29,  // 13: sabot.checkpoint.v1.Manifest.incidents:type_name -> sabot.checkpoint.v1.Incident
+	31,  // 14: sabot.checkpoint.v1.Manifest.latest:type_name -> sabot.checkpoint.v1.LatestRows
+	74,  // 15: sabot.checkpoint.v1.Manifest.replay:type_name -> sabot.checkpoint.v1.Replay
+	75,  // 16: sabot.checkpoint.v1.Manifest.undone:type_name -> sabot.checkpoint.v1.SnapshotRange
+	25,  // 17: sabot.checkpoint.v1.Manifest.transaction:type_name -> sabot.checkpoint.v1.OpenTransaction
+	23,  // 18: sabot.checkpoint.v1.Manifest.recovery:type_name -> sabot.checkpoint.v1.Recovery
+	24,  // 19: sabot.checkpoint.v1.Manifest.damage:type_name -> sabot.checkpoint.v1.Damage
+	22,  // 20: sabot.checkpoint.v1.Manifest.sink_records:type_name -> sabot.checkpoint.v1.SinkRecord
+	26,  // 21: sabot.checkpoint.v1.Manifest.view_logs:type_name -> sabot.checkpoint.v1.ViewLog
+	20,  // 22: sabot.checkpoint.v1.Manifest.definition:type_name -> sabot.checkpoint.v1.DefinitionRef
 	13,  // 23: sabot.checkpoint.v1.Manifest.build:type_name -> sabot.checkpoint.v1.Build
 	10,  // 24: sabot.checkpoint.v1.Manifest.instance:type_name -> sabot.checkpoint.v1.Instance
 	7,   // 25: sabot.checkpoint.v1.Manifest.results:type_name -> sabot.checkpoint.v1.Result
 	8,   // 26: sabot.checkpoint.v1.Result.failure:type_name -> sabot.checkpoint.v1.ResultFailure
-	5,   // 27: sabot.checkpoint.v1.ResultFailure.cause:type_name -> sabot.checkpoint.v1.Rejection.Cause
-	17,  // 28: sabot.checkpoint.v1.ResultFailure.rows:type_name -> sabot.checkpoint.v1.ReplacedView
+	17,  // 27: sabot.checkpoint.v1.Result.rows:type_name -> sabot.checkpoint.v1.HeldRows
+	5,   // 28: sabot.checkpoint.v1.ResultFailure.cause:type_name -> sabot.checkpoint.v1.Rejection.Cause
 	9,   // 29: sabot.checkpoint.v1.ResultFailure.inputs:type_name -> sabot.checkpoint.v1.RequiredInput
 	12,  // 30: sabot.checkpoint.v1.Instance.resources:type_name -> sabot.checkpoint.v1.Resource
 	11,  // 31: sabot.checkpoint.v1.Instance.outcomes:type_name -> sabot.checkpoint.v1.Outcome
 	11,  // 32: sabot.checkpoint.v1.Instance.owner_outcomes:type_name -> sabot.checkpoint.v1.Outcome
 	15,  // 33: sabot.checkpoint.v1.Build.backfills:type_name -> sabot.checkpoint.v1.Backfill
-	17,  // 34: sabot.checkpoint.v1.Build.replaced:type_name -> sabot.checkpoint.v1.ReplacedView
-	14,  // 35: sabot.checkpoint.v1.Build.swaps:type_name -> sabot.checkpoint.v1.Swap
-	16,  // 36: sabot.checkpoint.v1.Backfill.ranges:type_name -> sabot.checkpoint.v1.HashRange
-	36,  // 37: sabot.checkpoint.v1.ReplacedView.table:type_name -> sabot.checkpoint.v1.Table
-	50,  // 38: sabot.checkpoint.v1.ReplacedView.stage:type_name -> sabot.checkpoint.v1.Stage
-	58,  // 39: sabot.checkpoint.v1.ReplacedView.omitted:type_name -> sabot.checkpoint.v1.Omission
-	36,  // 40: sabot.checkpoint.v1.Definition.tables:type_name -> sabot.checkpoint.v1.Table
-	32,  // 41: sabot.checkpoint.v1.Definition.described:type_name -> sabot.checkpoint.v1.Described
-	104, // 42: sabot.checkpoint.v1.Definition.schemas:type_name -> sabot.checkpoint.v1.Definition.SchemasEntry
-	7,   // 43: sabot.checkpoint.v1.Definition.results:type_name -> sabot.checkpoint.v1.Result
-	50,  // 44: sabot.checkpoint.v1.HeldViews.stages:type_name -> sabot.checkpoint.v1.Stage
-	26,  // 45: sabot.checkpoint.v1.ViewLog.pieces:type_name -> sabot.checkpoint.v1.LogPiece
-	55,  // 46: sabot.checkpoint.v1.LogPiece.section:type_name -> sabot.checkpoint.v1.Section
-	44,  // 47: sabot.checkpoint.v1.Suspended.source:type_name -> sabot.checkpoint.v1.Source
-	54,  // 48: sabot.checkpoint.v1.Suspended.outputs:type_name -> sabot.checkpoint.v1.Output
-	4,   // 49: sabot.checkpoint.v1.Incident.kind:type_name -> sabot.checkpoint.v1.Incident.Kind
-	28,  // 50: sabot.checkpoint.v1.Failures.incidents:type_name -> sabot.checkpoint.v1.Incident
-	31,  // 51: sabot.checkpoint.v1.LatestRows.rows:type_name -> sabot.checkpoint.v1.DisplayRow
-	34,  // 52: sabot.checkpoint.v1.History.samples:type_name -> sabot.checkpoint.v1.Sample
-	35,  // 53: sabot.checkpoint.v1.Sample.slowest:type_name -> sabot.checkpoint.v1.SnapshotTimes
-	40,  // 54: sabot.checkpoint.v1.Table.key:type_name -> sabot.checkpoint.v1.Column
-	40,  // 55: sabot.checkpoint.v1.Table.columns:type_name -> sabot.checkpoint.v1.Column
-	38,  // 56: sabot.checkpoint.v1.Table.terms:type_name -> sabot.checkpoint.v1.Term
-	39,  // 57: sabot.checkpoint.v1.Table.timers:type_name -> sabot.checkpoint.v1.Timer
-	0,   // 58: sabot.checkpoint.v1.Table.evolution:type_name -> sabot.checkpoint.v1.Evolution
-	37,  // 59: sabot.checkpoint.v1.Table.groups:type_name -> sabot.checkpoint.v1.SharedGroups
-	36,  // 60: sabot.checkpoint.v1.SharedGroups.table:type_name -> sabot.checkpoint.v1.Table
-	1,   // 61: sabot.checkpoint.v1.Column.role:type_name -> sabot.checkpoint.v1.Role
-	41,  // 62: sabot.checkpoint.v1.Column.aggregate:type_name -> sabot.checkpoint.v1.Aggregate
-	2,   // 63: sabot.checkpoint.v1.Pin.kind:type_name -> sabot.checkpoint.v1.PinKind
-	48,  // 64: sabot.checkpoint.v1.Source.splits:type_name -> sabot.checkpoint.v1.Split
-	47,  // 65: sabot.checkpoint.v1.Source.archive:type_name -> sabot.checkpoint.v1.Archive
-	46,  // 66: sabot.checkpoint.v1.Source.presences:type_name -> sabot.checkpoint.v1.ColumnPresence
-	45,  // 67: sabot.checkpoint.v1.Source.schemas:type_name -> sabot.checkpoint.v1.SchemaUse
-	49,  // 68: sabot.checkpoint.v1.Source.ahead:type_name -> sabot.checkpoint.v1.PendingWatermarks
-	55,  // 69: sabot.checkpoint.v1.Archive.ids:type_name -> sabot.checkpoint.v1.Section
-	3,   // 70: sabot.checkpoint.v1.Split.copy:type_name -> sabot.checkpoint.v1.TableCopy
-	49,  // 71: sabot.checkpoint.v1.Split.ahead:type_name -> sabot.checkpoint.v1.PendingWatermarks
-	52,  // 72: sabot.checkpoint.v1.Split.state:type_name -> sabot.checkpoint.v1.Reference
-	51,  // 73: sabot.checkpoint.v1.Stage.partitions:type_name -> sabot.checkpoint.v1.Partition
-	52,  // 74: sabot.checkpoint.v1.Partition.refs:type_name -> sabot.checkpoint.v1.Reference
-	55,  // 75: sabot.checkpoint.v1.Output.sections:type_name -> sabot.checkpoint.v1.Section
-	52,  // 76: sabot.checkpoint.v1.Output.result:type_name -> sabot.checkpoint.v1.Reference
-	55,  // 77: sabot.checkpoint.v1.DeadSection.section:type_name -> sabot.checkpoint.v1.Section
-	62,  // 78: sabot.checkpoint.v1.OperatorCounts.unknown:type_name -> sabot.checkpoint.v1.UnknownField
-	60,  // 79: sabot.checkpoint.v1.OperatorCounts.failures:type_name -> sabot.checkpoint.v1.FailingRows
-	46,  // 80: sabot.checkpoint.v1.OperatorCounts.presences:type_name -> sabot.checkpoint.v1.ColumnPresence
-	45,  // 81: sabot.checkpoint.v1.OperatorCounts.schemas:type_name -> sabot.checkpoint.v1.SchemaUse
-	62,  // 82: sabot.checkpoint.v1.OperatorCounts.removed:type_name -> sabot.checkpoint.v1.UnknownField
-	59,  // 83: sabot.checkpoint.v1.OperatorCounts.labels:type_name -> sabot.checkpoint.v1.EnumLabel
-	58,  // 84: sabot.checkpoint.v1.OperatorCounts.inherited:type_name -> sabot.checkpoint.v1.Omission
-	58,  // 85: sabot.checkpoint.v1.OperatorCounts.next_inherited:type_name -> sabot.checkpoint.v1.Omission
-	61,  // 86: sabot.checkpoint.v1.FailingRows.current:type_name -> sabot.checkpoint.v1.FailureCause
-	61,  // 87: sabot.checkpoint.v1.FailingRows.changes:type_name -> sabot.checkpoint.v1.FailureCause
-	43,  // 88: sabot.checkpoint.v1.Report.objects:type_name -> sabot.checkpoint.v1.Object
-	66,  // 89: sabot.checkpoint.v1.Report.splits:type_name -> sabot.checkpoint.v1.ReportSplit
-	67,  // 90: sabot.checkpoint.v1.Report.partitions:type_name -> sabot.checkpoint.v1.ReportPartition
-	76,  // 91: sabot.checkpoint.v1.Report.compactions:type_name -> sabot.checkpoint.v1.Compaction
-	69,  // 92: sabot.checkpoint.v1.Report.outputs:type_name -> sabot.checkpoint.v1.ReportOutput
-	71,  // 93: sabot.checkpoint.v1.Report.published:type_name -> sabot.checkpoint.v1.OutputKey
-	57,  // 94: sabot.checkpoint.v1.Report.operators:type_name -> sabot.checkpoint.v1.OperatorCounts
-	56,  // 95: sabot.checkpoint.v1.Report.dead_sections:type_name -> sabot.checkpoint.v1.DeadSection
-	75,  // 96: sabot.checkpoint.v1.Report.dead_written:type_name -> sabot.checkpoint.v1.DeadKey
-	72,  // 97: sabot.checkpoint.v1.Report.replay_from:type_name -> sabot.checkpoint.v1.Replay
-	72,  // 98: sabot.checkpoint.v1.Report.replay_to:type_name -> sabot.checkpoint.v1.Replay
-	30,  // 99: sabot.checkpoint.v1.Report.latest:type_name -> sabot.checkpoint.v1.LatestRows
-	35,  // 100: sabot.checkpoint.v1.Report.times:type_name -> sabot.checkpoint.v1.SnapshotTimes
-	70,  // 101: sabot.checkpoint.v1.Report.section_compactions:type_name -> sabot.checkpoint.v1.SectionCompaction
-	15,  // 102: sabot.checkpoint.v1.Report.backfills:type_name -> sabot.checkpoint.v1.Backfill
-	105, // 103: sabot.checkpoint.v1.Report.caught_up:type_name -> sabot.checkpoint.v1.Report.CaughtUpEntry
-	64,  // 104: sabot.checkpoint.v1.Report.logs:type_name -> sabot.checkpoint.v1.ReportLog
-	65,  // 105: sabot.checkpoint.v1.Report.log_merges:type_name -> sabot.checkpoint.v1.LogMerge
-	55,  // 106: sabot.checkpoint.v1.ReportLog.sections:type_name -> sabot.checkpoint.v1.Section
-	55,  // 107: sabot.checkpoint.v1.LogMerge.result:type_name -> sabot.checkpoint.v1.Section
-	49,  // 108: sabot.checkpoint.v1.ReportSplit.ahead:type_name -> sabot.checkpoint.v1.PendingWatermarks
-	52,  // 109: sabot.checkpoint.v1.ReportSplit.state:type_name -> sabot.checkpoint.v1.Reference
-	52,  // 110: sabot.checkpoint.v1.ReportPartition.refs:type_name -> sabot.checkpoint.v1.Reference
-	68,  // 111: sabot.checkpoint.v1.ReportPartition.expired:type_name -> sabot.checkpoint.v1.Expiry
-	71,  // 112: sabot.checkpoint.v1.ReportOutput.key:type_name -> sabot.checkpoint.v1.OutputKey
-	55,  // 113: sabot.checkpoint.v1.ReportOutput.sections:type_name -> sabot.checkpoint.v1.Section
-	71,  // 114: sabot.checkpoint.v1.SectionCompaction.output:type_name -> sabot.checkpoint.v1.OutputKey
-	55,  // 115: sabot.checkpoint.v1.SectionCompaction.result:type_name -> sabot.checkpoint.v1.Section
-	52,  // 116: sabot.checkpoint.v1.Compaction.inputs:type_name -> sabot.checkpoint.v1.Reference
-	52,  // 117: sabot.checkpoint.v1.Compaction.outputs:type_name -> sabot.checkpoint.v1.Reference
-	79,  // 118: sabot.checkpoint.v1.ToWorker.assignment:type_name -> sabot.checkpoint.v1.Assignment
-	80,  // 119: sabot.checkpoint.v1.ToWorker.snapshot:type_name -> sabot.checkpoint.v1.Snapshot
-	81,  // 120: sabot.checkpoint.v1.ToWorker.committed:type_name -> sabot.checkpoint.v1.Committed
-	87,  // 121: sabot.checkpoint.v1.ToWorker.compaction:type_name -> sabot.checkpoint.v1.CompactionTask
-	88,  // 122: sabot.checkpoint.v1.ToWorker.stop:type_name -> sabot.checkpoint.v1.Stop
-	82,  // 123: sabot.checkpoint.v1.ToWorker.notice:type_name -> sabot.checkpoint.v1.Notice
-	86,  // 124: sabot.checkpoint.v1.ToWorker.released:type_name -> sabot.checkpoint.v1.Consumed
-	78,  // 125: sabot.checkpoint.v1.ToWorker.round:type_name -> sabot.checkpoint.v1.Round
-	6,   // 126: sabot.checkpoint.v1.Assignment.manifest:type_name -> sabot.checkpoint.v1.Manifest
-	6,   // 127: sabot.checkpoint.v1.Committed.manifest:type_name -> sabot.checkpoint.v1.Manifest
-	83,  // 128: sabot.checkpoint.v1.Notice.blocks:type_name -> sabot.checkpoint.v1.ShuffleBlock
-	84,  // 129: sabot.checkpoint.v1.Notice.progress:type_name -> sabot.checkpoint.v1.InputProgress
-	85,  // 130: sabot.checkpoint.v1.InputProgress.summaries:type_name -> sabot.checkpoint.v1.TimeSummary
-	76,  // 131: sabot.checkpoint.v1.CompactionTask.compaction:type_name -> sabot.checkpoint.v1.Compaction
-	43,  // 132: sabot.checkpoint.v1.CompactionTask.objects:type_name -> sabot.checkpoint.v1.Object
-	92,  // 133: sabot.checkpoint.v1.FromWorker.register:type_name -> sabot.checkpoint.v1.Register
-	93,  // 134: sabot.checkpoint.v1.FromWorker.progress:type_name -> sabot.checkpoint.v1.Progress
-	63,  // 135: sabot.checkpoint.v1.FromWorker.report:type_name -> sabot.checkpoint.v1.Report
-	103, // 136: sabot.checkpoint.v1.FromWorker.failed:type_name -> sabot.checkpoint.v1.Failed
-	91,  // 137: sabot.checkpoint.v1.FromWorker.leave:type_name -> sabot.checkpoint.v1.Leave
-	90,  // 138: sabot.checkpoint.v1.FromWorker.part:type_name -> sabot.checkpoint.v1.Part
-	82,  // 139: sabot.checkpoint.v1.FromWorker.notice:type_name -> sabot.checkpoint.v1.Notice
-	86,  // 140: sabot.checkpoint.v1.FromWorker.consumed:type_name -> sabot.checkpoint.v1.Consumed
-	106, // 141: sabot.checkpoint.v1.Register.listeners:type_name -> sabot.checkpoint.v1.Register.ListenersEntry
-	95,  // 142: sabot.checkpoint.v1.Progress.load:type_name -> sabot.checkpoint.v1.Load
-	5,   // 143: sabot.checkpoint.v1.Rejection.cause:type_name -> sabot.checkpoint.v1.Rejection.Cause
-	100, // 144: sabot.checkpoint.v1.Load.splits:type_name -> sabot.checkpoint.v1.SplitLoad
-	101, // 145: sabot.checkpoint.v1.Load.lanes:type_name -> sabot.checkpoint.v1.LaneLoad
-	99,  // 146: sabot.checkpoint.v1.Load.outages:type_name -> sabot.checkpoint.v1.Outage
-	97,  // 147: sabot.checkpoint.v1.Load.key_samples:type_name -> sabot.checkpoint.v1.KeySample
-	96,  // 148: sabot.checkpoint.v1.Load.retained_logs:type_name -> sabot.checkpoint.v1.RetainedLog
-	98,  // 149: sabot.checkpoint.v1.KeySample.keys:type_name -> sabot.checkpoint.v1.KeyShare
-	102, // 150: sabot.checkpoint.v1.LaneLoad.operators:type_name -> sabot.checkpoint.v1.OperatorLoad
-	94,  // 151: sabot.checkpoint.v1.Failed.rejections:type_name -> sabot.checkpoint.v1.Rejection
-	152, // [152:152] is the sub-list for method output_type
-	152, // [152:152] is the sub-list for method input_type
-	152, // [152:152] is the sub-list for extension type_name
-	152, // [152:152] is the sub-list for extension extendee
-	0,   // [0:152] is the sub-list for field type_name
+	14,  // 34: sabot.checkpoint.v1.Build.swaps:type_name -> sabot.checkpoint.v1.Swap
+	16,  // 35: sabot.checkpoint.v1.Backfill.ranges:type_name -> sabot.checkpoint.v1.HashRange
+	51,  // 36: sabot.checkpoint.v1.HeldRows.stage:type_name -> sabot.checkpoint.v1.Stage
+	106, // 37: sabot.checkpoint.v1.HeldRows.indexes:type_name -> sabot.checkpoint.v1.HeldRows.IndexesEntry
+	18,  // 38: sabot.checkpoint.v1.HeldRows.earlier:type_name -> sabot.checkpoint.v1.EarlierView
+	37,  // 39: sabot.checkpoint.v1.EarlierView.table:type_name -> sabot.checkpoint.v1.Table
+	59,  // 40: sabot.checkpoint.v1.EarlierView.omitted:type_name -> sabot.checkpoint.v1.Omission
+	37,  // 41: sabot.checkpoint.v1.Definition.tables:type_name -> sabot.checkpoint.v1.Table
+	33,  // 42: sabot.checkpoint.v1.Definition.described:type_name -> sabot.checkpoint.v1.Described
+	107, // 43: sabot.checkpoint.v1.Definition.schemas:type_name -> sabot.checkpoint.v1.Definition.SchemasEntry
+	7,   // 44: sabot.checkpoint.v1.Definition.results:type_name -> sabot.checkpoint.v1.Result
+	27,  // 45: sabot.checkpoint.v1.ViewLog.pieces:type_name -> sabot.checkpoint.v1.LogPiece
+	75,  // 46: sabot.checkpoint.v1.ViewLog.skipped:type_name -> sabot.checkpoint.v1.SnapshotRange
+	56,  // 47: sabot.checkpoint.v1.LogPiece.section:type_name -> sabot.checkpoint.v1.Section
+	45,  // 48: sabot.checkpoint.v1.Suspended.source:type_name -> sabot.checkpoint.v1.Source
+	55,  // 49: sabot.checkpoint.v1.Suspended.outputs:type_name -> sabot.checkpoint.v1.Output
+	4,   // 50: sabot.checkpoint.v1.Incident.kind:type_name -> sabot.checkpoint.v1.Incident.Kind
+	29,  // 51: sabot.checkpoint.v1.Failures.incidents:type_name -> sabot.checkpoint.v1.Incident
+	32,  // 52: sabot.checkpoint.v1.LatestRows.rows:type_name -> sabot.checkpoint.v1.DisplayRow
+	35,  // 53: sabot.checkpoint.v1.History.samples:type_name -> sabot.checkpoint.v1.Sample
+	36,  // 54: sabot.checkpoint.v1.Sample.slowest:type_name -> sabot.checkpoint.v1.SnapshotTimes
+	41,  // 55: sabot.checkpoint.v1.Table.key:type_name -> sabot.checkpoint.v1.Column
+	41,  // 56: sabot.checkpoint.v1.Table.columns:type_name -> sabot.checkpoint.v1.Column
+	39,  // 57: sabot.checkpoint.v1.Table.terms:type_name -> sabot.checkpoint.v1.Term
+	40,  // 58: sabot.checkpoint.v1.Table.timers:type_name -> sabot.checkpoint.v1.Timer
+	0,   // 59: sabot.checkpoint.v1.Table.evolution:type_name -> sabot.checkpoint.v1.Evolution
+	38,  // 60: sabot.checkpoint.v1.Table.groups:type_name -> sabot.checkpoint.v1.SharedGroups
+	37,  // 61: sabot.checkpoint.v1.SharedGroups.table:type_name -> sabot.checkpoint.v1.Table
+	1,   // 62: sabot.checkpoint.v1.Column.role:type_name -> sabot.checkpoint.v1.Role
+	42,  // 63: sabot.checkpoint.v1.Column.aggregate:type_name -> sabot.checkpoint.v1.Aggregate
+	2,   // 64: sabot.checkpoint.v1.Pin.kind:type_name -> sabot.checkpoint.v1.PinKind
+	49,  // 65: sabot.checkpoint.v1.Source.splits:type_name -> sabot.checkpoint.v1.Split
+	48,  // 66: sabot.checkpoint.v1.Source.archive:type_name -> sabot.checkpoint.v1.Archive
+	47,  // 67: sabot.checkpoint.v1.Source.presences:type_name -> sabot.checkpoint.v1.ColumnPresence
+	46,  // 68: sabot.checkpoint.v1.Source.schemas:type_name -> sabot.checkpoint.v1.SchemaUse
+	50,  // 69: sabot.checkpoint.v1.Source.ahead:type_name -> sabot.checkpoint.v1.PendingWatermarks
+	56,  // 70: sabot.checkpoint.v1.Archive.ids:type_name -> sabot.checkpoint.v1.Section
+	3,   // 71: sabot.checkpoint.v1.Split.copy:type_name -> sabot.checkpoint.v1.TableCopy
+	50,  // 72: sabot.checkpoint.v1.Split.ahead:type_name -> sabot.checkpoint.v1.PendingWatermarks
+	53,  // 73: sabot.checkpoint.v1.Split.state:type_name -> sabot.checkpoint.v1.Reference
+	52,  // 74: sabot.checkpoint.v1.Stage.partitions:type_name -> sabot.checkpoint.v1.Partition
+	53,  // 75: sabot.checkpoint.v1.Partition.refs:type_name -> sabot.checkpoint.v1.Reference
+	56,  // 76: sabot.checkpoint.v1.Output.sections:type_name -> sabot.checkpoint.v1.Section
+	53,  // 77: sabot.checkpoint.v1.Output.result:type_name -> sabot.checkpoint.v1.Reference
+	56,  // 78: sabot.checkpoint.v1.DeadSection.section:type_name -> sabot.checkpoint.v1.Section
+	63,  // 79: sabot.checkpoint.v1.OperatorCounts.unknown:type_name -> sabot.checkpoint.v1.UnknownField
+	61,  // 80: sabot.checkpoint.v1.OperatorCounts.failures:type_name -> sabot.checkpoint.v1.FailingRows
+	47,  // 81: sabot.checkpoint.v1.OperatorCounts.presences:type_name -> sabot.checkpoint.v1.ColumnPresence
+	46,  // 82: sabot.checkpoint.v1.OperatorCounts.schemas:type_name -> sabot.checkpoint.v1.SchemaUse
+	63,  // 83: sabot.checkpoint.v1.OperatorCounts.removed:type_name -> sabot.checkpoint.v1.UnknownField
+	60,  // 84: sabot.checkpoint.v1.OperatorCounts.labels:type_name -> sabot.checkpoint.v1.EnumLabel
+	59,  // 85: sabot.checkpoint.v1.OperatorCounts.inherited:type_name -> sabot.checkpoint.v1.Omission
+	59,  // 86: sabot.checkpoint.v1.OperatorCounts.next_inherited:type_name -> sabot.checkpoint.v1.Omission
+	62,  // 87: sabot.checkpoint.v1.FailingRows.current:type_name -> sabot.checkpoint.v1.FailureCause
+	62,  // 88: sabot.checkpoint.v1.FailingRows.changes:type_name -> sabot.checkpoint.v1.FailureCause
+	44,  // 89: sabot.checkpoint.v1.Report.objects:type_name -> sabot.checkpoint.v1.Object
+	68,  // 90: sabot.checkpoint.v1.Report.splits:type_name -> sabot.checkpoint.v1.ReportSplit
+	69,  // 91: sabot.checkpoint.v1.Report.partitions:type_name -> sabot.checkpoint.v1.ReportPartition
+	78,  // 92: sabot.checkpoint.v1.Report.compactions:type_name -> sabot.checkpoint.v1.Compaction
+	71,  // 93: sabot.checkpoint.v1.Report.outputs:type_name -> sabot.checkpoint.v1.ReportOutput
+	73,  // 94: sabot.checkpoint.v1.Report.published:type_name -> sabot.checkpoint.v1.OutputKey
+	58,  // 95: sabot.checkpoint.v1.Report.operators:type_name -> sabot.checkpoint.v1.OperatorCounts
+	57,  // 96: sabot.checkpoint.v1.Report.dead_sections:type_name -> sabot.checkpoint.v1.DeadSection
+	77,  // 97: sabot.checkpoint.v1.Report.dead_written:type_name -> sabot.checkpoint.v1.DeadKey
+	65,  // 98: sabot.checkpoint.v1.Report.copies:type_name -> sabot.checkpoint.v1.ReportCopy
+	74,  // 99: sabot.checkpoint.v1.Report.replay_from:type_name -> sabot.checkpoint.v1.Replay
+	74,  // 100: sabot.checkpoint.v1.Report.replay_to:type_name -> sabot.checkpoint.v1.Replay
+	31,  // 101: sabot.checkpoint.v1.Report.latest:type_name -> sabot.checkpoint.v1.LatestRows
+	36,  // 102: sabot.checkpoint.v1.Report.times:type_name -> sabot.checkpoint.v1.SnapshotTimes
+	72,  // 103: sabot.checkpoint.v1.Report.section_compactions:type_name -> sabot.checkpoint.v1.SectionCompaction
+	15,  // 104: sabot.checkpoint.v1.Report.backfills:type_name -> sabot.checkpoint.v1.Backfill
+	108, // 105: sabot.checkpoint.v1.Report.caught_up:type_name -> sabot.checkpoint.v1.Report.CaughtUpEntry
+	66,  // 106: sabot.checkpoint.v1.Report.logs:type_name -> sabot.checkpoint.v1.ReportLog
+	67,  // 107: sabot.checkpoint.v1.Report.log_merges:type_name -> sabot.checkpoint.v1.LogMerge
+	56,  // 108: sabot.checkpoint.v1.ReportLog.sections:type_name -> sabot.checkpoint.v1.Section
+	56,  // 109: sabot.checkpoint.v1.LogMerge.result:type_name -> sabot.checkpoint.v1.Section
+	50,  // 110: sabot.checkpoint.v1.ReportSplit.ahead:type_name -> sabot.checkpoint.v1.PendingWatermarks
+	53,  // 111: sabot.checkpoint.v1.ReportSplit.state:type_name -> sabot.checkpoint.v1.Reference
+	53,  // 112: sabot.checkpoint.v1.ReportPartition.refs:type_name -> sabot.checkpoint.v1.Reference
+	70,  // 113: sabot.checkpoint.v1.ReportPartition.expired:type_name -> sabot.checkpoint.v1.Expiry
+	73,  // 114: sabot.checkpoint.v1.ReportOutput.key:type_name -> sabot.checkpoint.v1.OutputKey
+	56,  // 115: sabot.checkpoint.v1.ReportOutput.sections:type_name -> sabot.checkpoint.v1.Section
+	73,  // 116: sabot.checkpoint.v1.SectionCompaction.output:type_name -> sabot.checkpoint.v1.OutputKey
+	56,  // 117: sabot.checkpoint.v1.SectionCompaction.result:type_name -> sabot.checkpoint.v1.Section
+	53,  // 118: sabot.checkpoint.v1.Compaction.inputs:type_name -> sabot.checkpoint.v1.Reference
+	53,  // 119: sabot.checkpoint.v1.Compaction.outputs:type_name -> sabot.checkpoint.v1.Reference
+	81,  // 120: sabot.checkpoint.v1.ToWorker.assignment:type_name -> sabot.checkpoint.v1.Assignment
+	82,  // 121: sabot.checkpoint.v1.ToWorker.snapshot:type_name -> sabot.checkpoint.v1.Snapshot
+	83,  // 122: sabot.checkpoint.v1.ToWorker.committed:type_name -> sabot.checkpoint.v1.Committed
+	89,  // 123: sabot.checkpoint.v1.ToWorker.compaction:type_name -> sabot.checkpoint.v1.CompactionTask
+	90,  // 124: sabot.checkpoint.v1.ToWorker.stop:type_name -> sabot.checkpoint.v1.Stop
+	84,  // 125: sabot.checkpoint.v1.ToWorker.notice:type_name -> sabot.checkpoint.v1.Notice
+	88,  // 126: sabot.checkpoint.v1.ToWorker.released:type_name -> sabot.checkpoint.v1.Consumed
+	80,  // 127: sabot.checkpoint.v1.ToWorker.round:type_name -> sabot.checkpoint.v1.Round
+	6,   // 128: sabot.checkpoint.v1.Assignment.manifest:type_name -> sabot.checkpoint.v1.Manifest
+	6,   // 129: sabot.checkpoint.v1.Committed.manifest:type_name -> sabot.checkpoint.v1.Manifest
+	85,  // 130: sabot.checkpoint.v1.Notice.blocks:type_name -> sabot.checkpoint.v1.ShuffleBlock
+	86,  // 131: sabot.checkpoint.v1.Notice.progress:type_name -> sabot.checkpoint.v1.InputProgress
+	87,  // 132: sabot.checkpoint.v1.InputProgress.summaries:type_name -> sabot.checkpoint.v1.TimeSummary
+	78,  // 133: sabot.checkpoint.v1.CompactionTask.compaction:type_name -> sabot.checkpoint.v1.Compaction
+	44,  // 134: sabot.checkpoint.v1.CompactionTask.objects:type_name -> sabot.checkpoint.v1.Object
+	94,  // 135: sabot.checkpoint.v1.FromWorker.register:type_name -> sabot.checkpoint.v1.Register
+	95,  // 136: sabot.checkpoint.v1.FromWorker.progress:type_name -> sabot.checkpoint.v1.Progress
+	64,  // 137: sabot.checkpoint.v1.FromWorker.report:type_name -> sabot.checkpoint.v1.Report
+	105, // 138: sabot.checkpoint.v1.FromWorker.failed:type_name -> sabot.checkpoint.v1.Failed
+	93,  // 139: sabot.checkpoint.v1.FromWorker.leave:type_name -> sabot.checkpoint.v1.Leave
+	92,  // 140: sabot.checkpoint.v1.FromWorker.part:type_name -> sabot.checkpoint.v1.Part
+	84,  // 141: sabot.checkpoint.v1.FromWorker.notice:type_name -> sabot.checkpoint.v1.Notice
+	88,  // 142: sabot.checkpoint.v1.FromWorker.consumed:type_name -> sabot.checkpoint.v1.Consumed
+	109, // 143: sabot.checkpoint.v1.Register.listeners:type_name -> sabot.checkpoint.v1.Register.ListenersEntry
+	97,  // 144: sabot.checkpoint.v1.Progress.load:type_name -> sabot.checkpoint.v1.Load
+	5,   // 145: sabot.checkpoint.v1.Rejection.cause:type_name -> sabot.checkpoint.v1.Rejection.Cause
+	102, // 146: sabot.checkpoint.v1.Load.splits:type_name -> sabot.checkpoint.v1.SplitLoad
+	103, // 147: sabot.checkpoint.v1.Load.lanes:type_name -> sabot.checkpoint.v1.LaneLoad
+	101, // 148: sabot.checkpoint.v1.Load.outages:type_name -> sabot.checkpoint.v1.Outage
+	99,  // 149: sabot.checkpoint.v1.Load.key_samples:type_name -> sabot.checkpoint.v1.KeySample
+	98,  // 150: sabot.checkpoint.v1.Load.retained_logs:type_name -> sabot.checkpoint.v1.RetainedLog
+	100, // 151: sabot.checkpoint.v1.KeySample.keys:type_name -> sabot.checkpoint.v1.KeyShare
+	104, // 152: sabot.checkpoint.v1.LaneLoad.operators:type_name -> sabot.checkpoint.v1.OperatorLoad
+	96,  // 153: sabot.checkpoint.v1.Failed.rejections:type_name -> sabot.checkpoint.v1.Rejection
+	51,  // 154: sabot.checkpoint.v1.HeldRows.IndexesEntry.value:type_name -> sabot.checkpoint.v1.Stage
+	155, // [155:155] is the sub-list for method output_type
+	155, // [155:155] is the sub-list for method input_type
+	155, // [155:155] is the sub-list for extension type_name
+	155, // [155:155] is the sub-list for extension extendee
+	0,   // [0:155] is the sub-list for field type_name
 }
 
 func init() { file_checkpoint_pb_checkpoint_proto_init() }
@@ -11185,11 +11341,11 @@ func file_checkpoint_pb_checkpoint_proto_init() {
 	if File_checkpoint_pb_checkpoint_proto != nil {
 		return
 	}
-	file_checkpoint_pb_checkpoint_proto_msgTypes[15].OneofWrappers = []any{}
-	file_checkpoint_pb_checkpoint_proto_msgTypes[42].OneofWrappers = []any{}
-	file_checkpoint_pb_checkpoint_proto_msgTypes[51].OneofWrappers = []any{}
-	file_checkpoint_pb_checkpoint_proto_msgTypes[60].OneofWrappers = []any{}
-	file_checkpoint_pb_checkpoint_proto_msgTypes[71].OneofWrappers = []any{
+	file_checkpoint_pb_checkpoint_proto_msgTypes[16].OneofWrappers = []any{}
+	file_checkpoint_pb_checkpoint_proto_msgTypes[43].OneofWrappers = []any{}
+	file_checkpoint_pb_checkpoint_proto_msgTypes[52].OneofWrappers = []any{}
+	file_checkpoint_pb_checkpoint_proto_msgTypes[62].OneofWrappers = []any{}
+	file_checkpoint_pb_checkpoint_proto_msgTypes[73].OneofWrappers = []any{
 		(*ToWorker_Assignment)(nil),
 		(*ToWorker_Snapshot)(nil),
 		(*ToWorker_Committed)(nil),
@@ -11199,7 +11355,7 @@ func file_checkpoint_pb_checkpoint_proto_init() {
 		(*ToWorker_Released)(nil),
 		(*ToWorker_Round)(nil),
 	}
-	file_checkpoint_pb_checkpoint_proto_msgTypes[83].OneofWrappers = []any{
+	file_checkpoint_pb_checkpoint_proto_msgTypes[85].OneofWrappers = []any{
 		(*FromWorker_Register)(nil),
 		(*FromWorker_Progress)(nil),
 		(*FromWorker_Report)(nil),
@@ -11215,7 +11371,7 @@ func file_checkpoint_pb_checkpoint_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_checkpoint_pb_checkpoint_proto_rawDesc), len(file_checkpoint_pb_checkpoint_proto_rawDesc)),
 			NumEnums:      6,
-			NumMessages:   101,
+			NumMessages:   104,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -145,7 +145,7 @@ func (b *bank) manifest(job string) *pb.Manifest {
 func (b *bank) pass(d time.Duration) {
 	time.Sleep(d)
 	for job := range b.scripts {
-		if b.manifest(job).Held != nil {
+		if b.manifest(job).Transaction != nil {
 			b.partials++
 		}
 	}

@@ -40,8 +40,8 @@ func (m *Machine) hasChanges() bool {
 // awaitsSources reports whether the manifest needs a checkpoint at which the sources have caught up, even one
 // without rows. For example, twins that have differed may be level after a restart.
 func (m *Machine) awaitsSources() bool {
-	isBuilding := m.manifest.Build != nil || checkpoint.Filling(m.manifest)
-	return m.manifest.FailuresAwaitSources || isBuilding || (m.manifest.Held != nil &&
+	isBuilding := checkpoint.HasUnfinishedResults(m.manifest)
+	return m.manifest.FailuresAwaitSources || isBuilding || (m.manifest.Transaction != nil &&
 		slices.ContainsFunc(m.manifest.Sources, func(src *pb.Source) bool { return src.Twins != "" }))
 }
 
@@ -83,7 +83,7 @@ func (m *Machine) hasOpenOutput() bool {
 
 // awaits reports whether the current drain must publish an output.
 func (m *Machine) awaits(o *pb.Output) bool {
-	if o.JobWide && !o.Closed && m.manifest.Held != nil && m.manifest.FailuresAwaitSources {
+	if o.JobWide && !o.Closed && m.manifest.Transaction != nil && m.manifest.FailuresAwaitSources {
 		return false // see awaitsRepair: it cannot close before the sources have read on
 	}
 	if o.JobWide && !o.Closed && (o.Copying || checkpoint.Building(m.manifest, o.Sink)) {

@@ -93,7 +93,7 @@ func awaitsRepair(manifest *pb.Manifest, reports []*pb.Report) bool {
 // applyAsPartial replaces manifest with the result of applying the reports as if their barrier had
 // fallen inside a source transaction. Views and transactional sinks then keep their rows.
 func (m *Machine) applyAsPartial(manifest *pb.Manifest, reports []*pb.Report) checkpoint.ApplyOutcome {
-	if m.manifest.Held == nil {
+	if m.manifest.Transaction == nil {
 		m.log(true, "too many rows fail: results are held back until the job has caught up with its input, "+
 			"and it stops unless the rows are repaired by then")
 	}

@@ -261,7 +261,7 @@ func (r *rounds) restart() { r.reached, r.uncommitted, r.epoch = r.done, nil, 0 
 
 // showsLastCheckpoint reports whether readers see all views as of the manifest's epoch.
 func showsLastCheckpoint(manifest *pb.Manifest) bool {
-	return manifest.Held == nil && manifest.Build == nil && !checkpoint.Filling(manifest)
+	return manifest.Transaction == nil && !checkpoint.HasUnfinishedResults(manifest)
 }
 
 // minRetry is the shortest time between checkpoints that a round takes in the hope that they help.

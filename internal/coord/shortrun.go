@@ -26,7 +26,7 @@ func (m *Machine) advanceShortRun(now time.Time) bool {
 		return false
 	}
 	if awaitsRound && (m.stoppedEarly || m.watermarksNeedCommit()) {
-		if m.manifest.Held != nil && !m.hasChanges() { // only a barrier shows whether the rest will come
+		if m.manifest.Transaction != nil && !m.hasChanges() { // only a barrier shows whether the rest will come
 			m.rounds.epoch = m.manifest.Epoch + 1
 		}
 		return false
@@ -44,7 +44,7 @@ func endsInTransaction(old, next *pb.Manifest) bool {
 	if slices.ContainsFunc(next.Sources, (*pb.Source).GetTwinsDiffer) { // the next listing ends that
 		return false
 	}
-	return old.Held != nil && next.Held != nil && checkpoint.RowsRead(old) == checkpoint.RowsRead(next)
+	return old.Transaction != nil && next.Transaction != nil && checkpoint.RowsRead(old) == checkpoint.RowsRead(next)
 }
 
 func (m *Machine) cancelIdleStop() {

@@ -136,8 +136,12 @@ func (m *Machine) waitingFor(round uint64, now time.Time) string {
 	if round > m.rounds.reached {
 		return cmp.Or(m.unreadSource(), "the job is reading its input")
 	}
-	if manifest.Held != nil && manifest.Epoch >= m.rounds.epoch {
-		return "the job is reading the rest of a source transaction"
+	if manifest.Transaction != nil && manifest.Epoch >= m.rounds.epoch {
+		why := "the job is reading the rest of a source transaction"
+		if sources := manifest.Transaction.Sources; len(sources) > 0 {
+			why += " in the log of " + checkpoint.TableReadBy(manifest, sources[0])
+		}
+		return why
 	}
 	return "the job is committing a checkpoint"
 }

@@ -40,7 +40,7 @@ func (c *comparison) storesInput(s *plan.Node, input int) bool {
 	case hasAccumulators(s): // matchAggregates compares each of them
 		return false
 	case s.JoinsCurrentRows() && input == 0: // these rows wait only for the end of a source transaction
-		return c.manifest.Held != nil
+		return c.manifest.Transaction != nil
 	case s.Top != nil && s.Top.ByArrival && !s.Changelog: // it emits the first row at once, and stores its key
 		return false
 	case s.Process != nil && s.Process.Call == nil: // only the Go code knows the meaning of its state

@@ -53,6 +53,8 @@ func (m *merger) report(p *merged) Decision {
 		r.change.Kept[name] = true
 	}
 	r.change.Build = m.planBuild(p)
+	r.change.Replaced = m.replacedRows(p, r.change.Build)
+	r.change.Damaged = m.facts.Damaged
 	r.change.Stages = r.stages(kept)
 	r.change.Operators = r.counts()
 

@@ -2,11 +2,8 @@ package edit
 
 import (
 	"cmp"
-	"encoding/json"
 	"fmt"
 	"slices"
-
-	"google.golang.org/protobuf/proto"
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
@@ -275,9 +272,6 @@ func (m *merger) planBuild(p *merged) *pb.Build {
 				build.Whole = append(build.Whole, source.Name)
 			}
 		}
-		if visible := m.visibleRows(n); visible != nil {
-			build.Replaced = append(build.Replaced, proto.CloneOf(visible))
-		}
 	}
 	if len(build.Results) == 0 && len(build.Backfills) == 0 {
 		return nil
@@ -322,19 +316,18 @@ func (m *merger) startsHidden(p *merged, r *result, build *pb.Build) bool {
 	return true
 }
 
-// visibleRows returns the rows that readers see under the name of a view, or nil.
-func (m *merger) visibleRows(n *plan.Node) *pb.ReplacedView {
-	if n.View == nil || m.facts.Damaged {
-		return nil
+// replacedRows returns the rows that readers have seen under the names of the views in a build, by
+// operator.
+func (m *merger) replacedRows(p *merged, build *pb.Build) map[string]*pb.HeldRows {
+	rows := map[string]*pb.HeldRows{}
+	for _, operator := range build.GetResults() {
+		n := p.named[operator]
+		if n.View == nil {
+			continue
+		}
+		if s := m.earlierResult(n); s != nil {
+			rows[operator] = checkpoint.LastRows(m.manifest, m.stored.Plan, s)
+		}
 	}
-	s := m.earlierResult(n)
-	if s == nil {
-		return nil
-	}
-	if checkpoint.Building(m.manifest, s.Name) {
-		return checkpoint.ReplacedViewOf(m.manifest, n.View.Name)
-	}
-	node, _ := json.Marshal(s) // it has been decoded from JSON
-	omitted, _ := checkpoint.OmissionsOf(m.manifest, m.stored.Plan).From(s)
-	return checkpoint.ReplaceView(m.manifest, n.View.Name, node, m.stored.table(s, s.Name), omitted)
+	return rows
 }

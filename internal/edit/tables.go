@@ -136,7 +136,7 @@ func (r *reporter) noteRemoved(s *plan.Node) {
 	case r.appendedTo[s] == nil, s.Normalize != nil, isRestored: // its results or its source report any loss
 	case s.JoinsCurrentRows():
 		// Between two source transactions, no rows wait for their lookup.
-		if deferred := r.stored.table(s, join.DeferredTable(s.Name)); r.manifest.Held != nil && deferred != nil {
+		if deferred := r.stored.table(s, join.DeferredTable(s.Name)); r.manifest.Transaction != nil && deferred != nil {
 			r.noteLost(s, deferred, "its rows wait for the end of a source transaction: run the previous version until it "+
 				"has read that transaction")
 		}

@@ -22,7 +22,7 @@ func checkProgress(s *starter, o Outcome, d *deadline) error {
 	}
 	// These keep a job from reading, and are reported separately.
 	hasOtherWork := first.Build != nil || last.Build != nil || len(o.SlowSinks) > 0
-	isBehind := last.Held != nil || d.lag.Load() > 0
+	isBehind := last.Transaction != nil || d.lag.Load() > 0
 	if hasOtherWork || !isBehind || !logsStandStill(first, last) {
 		return nil
 	}
@@ -34,7 +34,7 @@ func checkProgress(s *starter, o Outcome, d *deadline) error {
 // logsStandStill reports whether the job has made no progress in any change log. Other sources
 // count as progress unless the results wait for a transaction.
 func logsStandStill(first, last *pb.Manifest) (hasLog bool) {
-	if last.Held == nil && checkpoint.RowsRead(first) != checkpoint.RowsRead(last) {
+	if last.Transaction == nil && checkpoint.RowsRead(first) != checkpoint.RowsRead(last) {
 		return false
 	}
 	for source, split := range checkpoint.Splits(last) {

@@ -35,6 +35,18 @@ func (p *Plan) RowsOfView(view *Node) *Node {
 	return rows
 }
 
+// Downstream returns n and the nodes that its rows reach, in the order of the plan.
+func (p *Plan) Downstream(n *Node) (nodes []*Node) {
+	reached := make([]bool, len(p.Nodes))
+	for id, x := range p.Nodes {
+		reached[id] = x == n || slices.ContainsFunc(x.Inputs, func(in int) bool { return reached[in] })
+		if reached[id] {
+			nodes = append(nodes, x)
+		}
+	}
+	return nodes
+}
+
 // WalkUpstream visits n and the nodes upstream once each. It skips the inputs of a node if visit
 // returns false.
 func (p *Plan) WalkUpstream(n *Node, visit func(*Node) bool) {

@@ -101,7 +101,7 @@ func (c Containment) canBuildLater(manifest *pb.Manifest, n *plan.Node, failed [
 	case isBuilding:
 		_, areListed := requiredInputs(manifest, c.Plan, n, false)
 		return areListed && !c.holdsLastCopy(manifest, n, failed)
-	case !manifest.Checkpointed || (n.View != nil && manifest.ViewsEmpty):
+	case !manifest.Checkpointed || checkpoint.LacksRows(checkpoint.RecordOf(manifest, n.Name)):
 		isTransient := func(source *plan.Node) bool { return connectors.OfSource(source.Impl).Transient }
 		return !slices.ContainsFunc(c.Plan.SourcesOf(n), isTransient)
 	case n.Sink != nil && (!connectors.OfSink(n.Impl).Truncates || c.Plan.SharesDestination(n) != nil):
@@ -145,7 +145,7 @@ func (c Containment) holdsLastCopy(manifest *pb.Manifest, n *plan.Node, failed [
 	}
 	isReplacement := func(o *pb.Output) bool { return o.Sink == n.Name && checkpoint.Reconciles(o) }
 	replaces := slices.ContainsFunc(manifest.Outputs, isReplacement) ||
-		(n.View != nil && checkpoint.ReplacedViewOf(manifest, n.View.Name) != nil)
+		checkpoint.RecordOf(manifest, n.Name).GetRows().GetStage() != nil
 	holds := false
 	c.Plan.WalkUpstream(n, func(x *plan.Node) bool {
 		holds = holds || (replaces && mayExpire(x))

@@ -64,9 +64,7 @@ func (a *analysis) firstManifest(old *pb.Manifest, graph *planner.Graph, run str
 			s.Stages = append(s.Stages, out)
 		}
 	}
-	manifest := checkpoint.FreshManifest(old, s)
-	manifest.ViewsEmpty = checkpoint.HasViews(manifest)
-	return manifest, nil
+	return checkpoint.FreshManifest(old, s), nil
 }
 
 // refill completes the first manifest of a run whose state a recovery has discarded.

@@ -43,9 +43,9 @@ func (a *analysis) recordResults() error {
 		if err := a.requireInputs(r, n); err != nil {
 			return err
 		}
-		if a.isDamaged() && r.Failure.Rows != nil {
+		if a.isDamaged() && r.Rows != nil {
 			r = proto.CloneOf(r)
-			r.Failure.Rows.Stage = nil
+			r.Rows.Stage = nil
 		}
 		failed = append(failed, r)
 	}

@@ -70,7 +70,7 @@ func (a *analysis) unboundResults() (failed []*pb.Result) {
 		}
 		r.Failure.Cause, r.Failure.Error = pb.Rejection_UNBOUND, a.facts.Unbound[name]
 		if a.resumed == nil || a.isDamaged() {
-			r.Failure.Rows.Stage, r.Failure.LosesInput = nil, false
+			r.Rows.Stage, r.Failure.LosesInput = nil, false
 			a.thenNotice("Warning: the client view %q does not compile, and is set aside: %s", name, r.Failure.Error)
 		}
 		failed = append(failed, r)

@@ -140,8 +140,8 @@ func (x *Relation) addAnchor(j *jobSnapshot, n *plan.Node, u usage) {
 		if done, known := checkpoint.BuildProgress(j.manifest, n.Name); known {
 			x.Build.Done = &done
 		}
-	} else if n.View != nil && checkpoint.Filling(j.manifest) {
-		x.Build = &Build{Progress: checkpoint.DescribeFill(j.manifest)}
+	} else if x.State == checkpoint.ResultBuilding {
+		x.Build = &Build{Progress: checkpoint.DescribeWait(j.manifest, checkpoint.RecordOf(j.manifest, n.Name))}
 	}
 }
 

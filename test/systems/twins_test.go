@@ -146,7 +146,7 @@ func TestAStartReleasesTheViewsOfLevelTwins(t *testing.T) {
 			tier.Wait(t, "the release of the views", func() bool {
 				c.supervise()
 				m := c.Manifest()
-				return m != nil && m.Held == nil
+				return m != nil && m.Transaction == nil
 			}, c.Stuck)
 			c.stop()
 		})
@@ -160,7 +160,7 @@ func holdViews(c *runtest.Cluster) {
 	if err != nil {
 		c.T.Fatal(err)
 	}
-	manifest.Nonce, manifest.Held = "", &pb.HeldViews{Epoch: manifest.Epoch, CommittedUs: manifest.CommittedUs}
+	manifest.Nonce, manifest.Transaction = "", &pb.OpenTransaction{Epoch: manifest.Epoch, CommittedUs: manifest.CommittedUs}
 	if _, err := store.Commit(c.Ctx, manifest, version); err != nil {
 		c.T.Fatal(err)
 	}

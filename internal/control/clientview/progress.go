@@ -18,8 +18,8 @@ func Progress(manifest *pb.Manifest, p *plan.Plan, view string) string {
 		case of.View == nil || of.View.Name != view: // another view, or no view at all
 		case checkpoint.Building(manifest, n.Name):
 			return checkpoint.DescribeBuild(manifest, n.Name)
-		case manifest.ViewsEmpty:
-			return checkpoint.DescribeFill(manifest)
+		case checkpoint.LacksRows(checkpoint.RecordOf(manifest, n.Name)):
+			return checkpoint.DescribeWait(manifest, checkpoint.RecordOf(manifest, n.Name))
 		}
 	}
 	return ""

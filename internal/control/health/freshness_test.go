@@ -181,7 +181,7 @@ func TestFreshness(t *testing.T) {
 		},
 		"a source transaction holds the views back": func(j *monitoredJob) {
 			j.after(time.Minute, Running, 0, 0)
-			j.change(func(s *coord.Status) { s.Manifest.Held, s.Manifest.Epoch = &pb.HeldViews{Epoch: 1}, 2 })
+			j.change(func(s *coord.Status) { s.Manifest.Transaction, s.Manifest.Epoch = &pb.OpenTransaction{Epoch: 1}, 2 })
 			j.after(time.Minute, Running, time.Minute, pollInterval)
 		},
 		"a file is always open": func(j *monitoredJob) {

@@ -76,7 +76,7 @@ func (m *Monitor) End(ctx context.Context, log Log, last *pb.Manifest, caughtUp 
 	}
 	p := &m.pulser.progress
 	p.committed(last)
-	if caughtUp && last.Held == nil && p.complete.Before(m.began) { // a short run may never be polled
+	if caughtUp && last.Transaction == nil && p.complete.Before(m.began) { // a short run may never be polled
 		p.complete = m.began
 	}
 	return m.pulser.write(ctx, log, last, pulse{Ended: true, Invocation: m.Invocation})

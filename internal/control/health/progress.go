@@ -3,6 +3,7 @@ package health
 import (
 	"time"
 
+	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/coord"
 )
@@ -35,7 +36,7 @@ func (p *progress) observe(s coord.Status, now time.Time) {
 	switch upTo := p.readUpTo(s, now); {
 	case upTo.IsZero():
 		// A split has not caught up since this process started, and cannot tell how far it is behind.
-	case !s.Uncommitted && s.Manifest.Held == nil:
+	case !s.Uncommitted && s.Manifest.Transaction == nil:
 		p.complete, p.waiting = upTo, nil
 	case last >= 0 && p.waiting[last].checkpoint == s.NextCheckpoint:
 		p.waiting[last].upTo = upTo
@@ -46,17 +47,9 @@ func (p *progress) observe(s coord.Status, now time.Time) {
 
 // committed applies the readings that the views of a manifest include.
 func (p *progress) committed(manifest *pb.Manifest) {
-	for len(p.waiting) > 0 && p.waiting[0].checkpoint <= visibleEpoch(manifest) {
+	for len(p.waiting) > 0 && p.waiting[0].checkpoint <= checkpoint.WholeEpoch(manifest) {
 		p.complete, p.waiting = p.waiting[0].upTo, p.waiting[1:]
 	}
-}
-
-// visibleEpoch returns the checkpoint that the readers of views get.
-func visibleEpoch(manifest *pb.Manifest) uint64 {
-	if manifest.Held != nil {
-		return manifest.Held.Epoch
-	}
-	return manifest.Epoch
 }
 
 // readUpTo returns the time up to which all input has been read.

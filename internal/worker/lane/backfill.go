@@ -7,7 +7,6 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
-	"github.com/sabot-stream/sabot/internal/plan"
 )
 
 // backfillNode is a node whose operator is an operator.Backfiller.
@@ -87,26 +86,27 @@ func (l *keyedLane) backfill(hasInput bool) (stepped bool, err error) {
 	return true, nil
 }
 
-// behindSources returns the lane's entries of pb.Report.BehindSources.
-func (l *sourceLane) behindSources() (names []string) {
+// noteBehindSources sets the lane's entries of pb.Report.BehindSources. The checkpoint may show the
+// results of any other source.
+func (l *sourceLane) noteBehindSources(p *part) {
 	for _, name := range l.manifest.Load().GetBuild().GetSources() {
 		isBehind := func(s *activeSplit) bool { return s.in.name == name && s.isBehind() }
 		if l.replaying() || slices.ContainsFunc(l.splits, isBehind) {
-			names = append(names, name)
+			p.behindSources = append(p.behindSources, name)
 		}
 	}
-	return names
+	for _, in := range l.inputs {
+		in.hidden = in.hidden && slices.Contains(p.behindSources, in.name)
+	}
 }
 
 // onlyBuilds reports whether all results of a source are hidden until it has caught up.
-func onlyBuilds(manifest *pb.Manifest, p *plan.Plan, source *plan.Node) bool {
-	if !slices.Contains(manifest.GetBuild().GetSources(), source.Name) {
+func onlyBuilds(manifest *pb.Manifest, in *sourceInput) bool {
+	if !slices.Contains(manifest.GetBuild().GetSources(), in.name) {
 		return false
 	}
-	reads := make([]bool, len(p.Nodes))
-	for id, n := range p.Nodes {
-		reads[id] = n == source || slices.ContainsFunc(n.Inputs, func(in int) bool { return reads[in] })
-		if reads[id] && n.IsResult() && !checkpoint.Building(manifest, n.Name) {
+	for _, n := range in.downstream() {
+		if n.IsResult() && !checkpoint.Building(manifest, n.Name) {
 			return false
 		}
 	}

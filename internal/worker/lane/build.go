@@ -413,7 +413,9 @@ func (b *builder) splits(st *planner.Stage, l *sourceLane, heads map[int][]targe
 			in.copying = impl.Capabilities().Capture.Copying
 		} else {
 			in.capture = impl.Capabilities().Capture
-			in.hidden = onlyBuilds(b.manifest, b.opt.Graph.Plan, b.opt.Graph.Plan.Node(src.Spec.Name))
+			p := b.opt.Graph.Plan
+			in.downstream = func() []*plan.Node { return p.Downstream(p.Node(in.name)) }
+			in.hidden = onlyBuilds(b.manifest, in)
 		}
 		var err error
 		if in.time, err = stateless.NewTimeAssigner(src.Spec.TimeSpec(), src.Out.Columns); err != nil {

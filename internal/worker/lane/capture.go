@@ -97,18 +97,22 @@ func (s *activeSplit) capturedTable() connectors.CapturedTable {
 	return t
 }
 
-// inSnapshot reports whether the split is a captured table whose snapshot the job's views must wait
-// for.
+// inSnapshot reports whether the split is a captured table whose rows are not a state of that table
+// yet. The results that read it are held meanwhile.
 func (s *activeSplit) inSnapshot() bool {
 	switch c := s.in.capture; {
-	case c == nil || c.ChangesOnly || s.in.hidden || !s.isBehind():
+	case c == nil || c.ChangesOnly:
 		return false
 	case c.Copying == nil: // once the reader has begun, InTransaction covers the snapshot
-		return s.position == ""
-	default:
-		return c.Copying(s.position)
+		return s.position == "" && s.isBehind()
+	default: // a reader that only adds columns lets the results advance
+		return c.Copying(s.position) && (s.log.inTransaction() || s.in.hidden || !s.in.normalized())
 	}
 }
+
+// holdsSinks reports whether sinks must wait while the split is inSnapshot. A plain copy of a table
+// may grow visibly.
+func (s *activeSplit) holdsSinks() bool { return s.in.normalized() }
 
 // attachChanges turns the changes of a chunk into the last columns of its rows, if the source has changes.
 func (s *activeSplit) attachChanges(chunk *connectors.Chunk, clock clock.Clock) error {
@@ -334,10 +338,13 @@ func withoutTruncation(rows arrow.RecordBatch, at int, applied bool) arrow.Recor
 	return array.NewRecordBatch(rows.Schema(), columns, int64(len(keep)))
 }
 
-// openTransaction returns a change log that is inside a transaction, or nil.
+// openTransaction returns a change log whose transaction would make a barrier partial, or nil.
 func (l *sourceLane) openTransaction() *changeLog {
-	if i := slices.IndexFunc(l.logs, (*changeLog).inTransaction); i >= 0 {
-		return l.logs[i]
+	for _, c := range l.logs {
+		isPartial := func(s *activeSplit) bool { return s.holdsAllResults() || l.gate.isPartial(s) }
+		if c.inTransaction() && slices.ContainsFunc(c.splits, isPartial) {
+			return c
+		}
 	}
 	return nil
 }

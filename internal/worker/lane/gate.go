@@ -136,8 +136,8 @@ func (g *gate) tablesFirst(splits []*activeSplit) {
 	slices.SortStableFunc(splits, func(a, b *activeSplit) int { return rank(a) - rank(b) })
 }
 
-// isPartial reports whether a split belongs to a table that streams look up, and is inside a transaction.
+// isPartial reports whether a split belongs to a table that streams look up, and is inside a
+// transaction or a copy. A build needs no such barrier for a copy, since its stream waits at the gate.
 func (g *gate) isPartial(s *activeSplit) bool {
-	inTransaction := s.truncating != nil || (s.log != nil && s.log.inTransaction())
-	return inTransaction && g.behind[s.in.name] != nil
+	return g.behind[s.in.name] != nil && (s.inTransaction() || (s.inSnapshot() && !s.isHidden()))
 }

@@ -45,8 +45,9 @@ type part struct {
 	keep         int64 // output rows up to this size stay in memory until they are published
 	splits       []splitState
 	readers      map[int]*readerChanges // by the index in splits
-	copies       []string               // as in pb.Report.Copying
-	caughtUp     map[string]bool        // as in pb.Report
+	copies       []*pb.ReportCopy
+	openSources  []string        // as in pb.Report
+	caughtUp     map[string]bool // as in pb.Report
 	counts       map[string]counts
 	bytes        int64 // taken from the backlog
 	dead         []byte
@@ -345,7 +346,8 @@ func (e *encoded) addTo(r *pb.Report, p *pack.Writer) {
 	}
 	r.Partitions = append(r.Partitions, e.partitions(refs, expired)...)
 	r.TimersDropped += e.dropped
-	r.Copying = append(r.Copying, e.copies...)
+	r.Copies = append(r.Copies, e.copies...)
+	r.OpenSources = append(r.OpenSources, e.openSources...)
 	r.Backfills = append(r.Backfills, e.backfills...)
 	if e.replayTo != nil {
 		r.ReplayFrom, r.ReplayTo = e.replayFrom, e.replayTo

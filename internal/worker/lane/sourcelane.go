@@ -321,7 +321,8 @@ func (l *sourceLane) snapshot(n exchange.Snapshot) error {
 	}
 	l.rounds.hasRows = false
 	l.rounds.hasMoved.Store(false)
-	p, err := l.freeze(n, slices.ContainsFunc(l.splits, l.gate.isPartial))
+	defersLookups := slices.ContainsFunc(l.splits, l.gate.isPartial)
+	p, err := l.freeze(n, defersLookups)
 	if err != nil {
 		return err
 	}
@@ -338,14 +339,11 @@ func (l *sourceLane) snapshot(n exchange.Snapshot) error {
 		s.ahead = s.storedAhead()
 		p.splits = append(p.splits, s.splitState)
 		l.freezeReaderState(p, s, n)
-		if s.inSnapshot() {
-			p.copies = append(p.copies, s.in.name)
-		}
+		l.noteUnfinished(p, s)
 	}
-	p.partial = l.openTransaction() != nil ||
-		slices.ContainsFunc(l.splits, func(s *activeSplit) bool { return s.truncating != nil })
+	p.partial = p.partial || defersLookups
 	p.behind = !l.hasCaughtUp()
-	p.behindSources = l.behindSources()
+	l.noteBehindSources(p)
 	if err := l.noteTwins(p); err != nil {
 		return err
 	}
@@ -355,6 +353,26 @@ func (l *sourceLane) snapshot(n exchange.Snapshot) error {
 	}
 	l.snapshots.add(n, p)
 	return nil
+}
+
+// noteUnfinished adds to a snapshot the transaction or the copy that a split has read in part.
+func (l *sourceLane) noteUnfinished(p *part, s *activeSplit) {
+	if s.holdsAllResults() {
+		p.partial = true
+		if !s.in.isMirrored() {
+			p.openSources = append(p.openSources, s.in.name)
+		}
+	}
+	if !s.inSnapshot() {
+		return
+	}
+	c := &pb.ReportCopy{Source: s.in.name}
+	for _, n := range s.in.downstream() {
+		if n.Sink == nil || s.holdsSinks() {
+			c.Operators = append(c.Operators, n.Name)
+		}
+	}
+	p.copies = append(p.copies, c)
 }
 
 // confirmSchemas fails if rows since the last barrier may have been decoded with the wrong schema.

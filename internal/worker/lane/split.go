@@ -29,9 +29,10 @@ import (
 // sourceInput is one source as read by one lane.
 type sourceInput struct {
 	name         string
-	table        string // for messages; see plan.SourceSpec.Table
-	hidden       bool   // readers see none of its results before it has caught up
-	index        int    // among the sources of the job
+	table        string              // for messages; see plan.SourceSpec.Table
+	hidden       bool                // readers see none of its results before it has caught up
+	downstream   func() []*plan.Node // the source and the nodes that it feeds; nil for a mirrored table
+	index        int                 // among the sources of the job
 	spec         *plan.SourceSpec
 	impl         connectors.Source
 	schema       *arrow.Schema // of the columns that are read
@@ -168,6 +169,17 @@ func (s *activeSplit) idleIf(hasTimes bool) bool {
 
 // isBehind reports whether the split has yet to catch up with its input since the lane started.
 func (s *activeSplit) isBehind() bool { return s.isBefore(1) }
+
+// isHidden reports whether only builds read the split, and cannot end before it has caught up.
+func (s *activeSplit) isHidden() bool { return s.in.hidden && s.isBehind() }
+
+// inTransaction reports whether the rows so far end inside a source transaction.
+func (s *activeSplit) inTransaction() bool {
+	return s.truncating != nil || (s.log != nil && s.log.inTransaction())
+}
+
+// holdsAllResults reports whether the split is inside a transaction that visible results read.
+func (s *activeSplit) holdsAllResults() bool { return s.inTransaction() && !s.isHidden() }
 
 // isBefore reports whether the split has yet to reach the end of a round.
 func (s *activeSplit) isBefore(round uint64) bool {

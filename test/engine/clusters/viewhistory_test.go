@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/internal/base/clock"
 	"github.com/sabot-stream/sabot/internal/testutil/runtest"
 	"github.com/sabot-stream/sabot/objstore"
@@ -27,7 +28,7 @@ func followViews(t *testing.T, bucket objstore.Bucket, source runtest.Metering, 
 		if err == nil {
 			defer v.Close()
 		}
-		for err == nil && v.Manifest().ViewsEmpty && clock.Real().Sleep(polling, poll) == nil {
+		for err == nil && checkpoint.HasUnfinishedResults(v.Manifest()) && clock.Real().Sleep(polling, poll) == nil {
 			err = v.Refresh(t.Context())
 		}
 		if err == nil {

@@ -91,7 +91,7 @@ func (j *job) startCoordinator() {
 	var body *pb.Manifest
 	switch {
 	case errors.Is(err, objstore.ErrNotFound):
-		body = checkpoint.FreshManifest(nil, j.freshStart(3))
+		body = j.freshManifest(nil, 3)
 	case errors.As(err, new(*checkpoint.LostPlanError)):
 		j.fail("read CURRENT: %v", err)
 		return
@@ -99,7 +99,7 @@ func (j *job) startCoordinator() {
 		return
 	case j.user.wantsFresh:
 		j.user.wantsFresh = false
-		body = checkpoint.FreshManifest(old, j.freshStart(2+j.intn(3)))
+		body = j.freshManifest(old, 2+j.intn(3))
 		j.stats["fresh"]++
 	case old.FinishedUs != 0:
 		return

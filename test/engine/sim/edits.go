@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strconv"
@@ -9,7 +10,7 @@ import (
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/plan"
 )
 
 // In histories of the kind Edited, stage 2 has a materialized view over the table "all" of stage 1. Edits
@@ -33,6 +34,19 @@ func (d definition) table() *pb.Table {
 	return &pb.Table{Name: d.name(), Operator: d.name(), Kind: checkpoint.ViewKind, Stage: 2}
 }
 
+func (d definition) records() []*pb.Result {
+	return []*pb.Result{{Name: editedView, Operator: d.name()}}
+}
+
+// freshManifest returns the first manifest of a run. old may be nil.
+func (j *job) freshManifest(old *pb.Manifest, parts int) *pb.Manifest {
+	manifest := checkpoint.FreshManifest(old, j.freshStart(parts))
+	if j.edited {
+		manifest.Results = definition(0).records()
+	}
+	return manifest
+}
+
 // edit returns the manifest that gives the view a new definition, as package edit would.
 func (j *job) edit(old *pb.Manifest) *pb.Manifest {
 	j.edits++
@@ -44,17 +58,15 @@ func (j *job) edit(old *pb.Manifest) *pb.Manifest {
 	if j.oneIn(4) { // the view must also wait for the source, as if it read that from the beginning
 		build.Sources, j.awaited[now] = []string{"src"}, j.arrived
 	}
-	visible := checkpoint.ReplacedViewOf(old, editedView)
 	if checkpoint.Building(old, was.name()) {
 		j.stats["edits during a build"]++
 	}
-	if !checkpoint.Building(old, was.name()) || j.rules[ReplaceUnbuilt] {
-		visible = checkpoint.ReplaceView(old, editedView, nil, was.table(), connectors.Omission{})
+	if j.rules[ReplaceUnbuilt] {
+		next.Results = was.records()
 	}
-	if visible != nil {
-		build.Replaced = []*pb.ReplacedView{visible}
-	}
-	if old.Held != nil {
+	view := &plan.Node{Name: was.name()}
+	visible := checkpoint.LastRows(next, &plan.Plan{Nodes: []*plan.Node{view}}, view)
+	if old.Transaction != nil {
 		j.stats["edits inside a transaction"]++
 	}
 	for _, p := range stageParts(next, 2) {
@@ -62,7 +74,7 @@ func (j *job) edit(old *pb.Manifest) *pb.Manifest {
 	}
 	switch {
 	case j.rules[ShowUnbuilt]:
-		build.Results, build.Replaced = []string{txnSink}, nil
+		build.Results = []string{txnSink}
 	case j.rules[PublishUnbuilt]:
 		build.Results = []string{now.name()}
 	}
@@ -75,6 +87,7 @@ func (j *job) edit(old *pb.Manifest) *pb.Manifest {
 		Operators:   next.Operators,
 		Outputs:     next.Outputs,
 		Build:       build,
+		Replaced:    map[string]*pb.HeldRows{now.name(): visible},
 	})
 }
 
@@ -95,7 +108,7 @@ func (a auditor) view(old *pb.Manifest, read []row) {
 	// Readers keep their rows during a build and inside a transaction. Any other commit shows them the
 	// result of the newest definition over all rows.
 	now.rows = was.rows
-	if !now.building && a.manifest.Held == nil {
+	if !now.building && a.manifest.Transaction == nil {
 		now.rows = slices.DeleteFunc(slices.Clone(read), func(r row) bool { return !d.selects(r) })
 	}
 	a.compare(2, "that readers see", a.visibleRows(now), now.rows)
@@ -127,14 +140,15 @@ func (a auditor) parent(old *pb.Manifest) *pb.Manifest {
 
 // visibleRows reads the view as package view does.
 func (a auditor) visibleRows(v shownView) []row {
-	if replaced := checkpoint.ReplacedViewOf(a.manifest, editedView); replaced != nil {
-		return a.tableRows(replaced.Stage.Partitions, replaced.Table.Name)
+	held := checkpoint.RecordOf(a.manifest, v.definition.name()).GetRows()
+	if held == nil && !v.building {
+		return a.tableRows(stageParts(a.manifest, 2), v.definition.name())
 	}
-	parts, err := checkpoint.ViewPartitions(a.manifest, 2)
-	if v.building || err != nil {
+	if held.GetStage() == nil {
 		a.j.fail("the view cannot be read, although it could be before the edit")
 	}
-	return a.tableRows(parts, v.definition.name())
+	table := cmp.Or(held.GetEarlier().GetTable(), v.definition.table())
+	return a.tableRows(held.GetStage().GetPartitions(), table.Name)
 }
 
 func (a auditor) tableRows(parts []*pb.Partition, table string) (rows []row) {
@@ -163,9 +177,10 @@ func (a auditor) checkBackfill(d definition, read []row) {
 // checkReleased checks that the manifest lists no object that only an earlier definition needs, unless
 // readers still see its rows. The coordinator must then delete the object; see garbage.
 func (a auditor) checkReleased(v shownView) {
-	stages, needed := slices.Concat(a.manifest.Stages, a.manifest.Held.GetStages()), map[uint32]bool{}
-	if replaced := checkpoint.ReplacedViewOf(a.manifest, editedView); replaced != nil && v.building {
-		stages = append(stages, replaced.Stage)
+	stages, needed := slices.Clone(a.manifest.Stages), map[uint32]bool{}
+	held := checkpoint.RecordOf(a.manifest, v.definition.name()).GetRows().GetStage()
+	if held != nil && (v.building || a.manifest.Transaction != nil) {
+		stages = append(stages, held)
 	}
 	for _, r := range checkpoint.References(&pb.Manifest{Stages: stages}) {
 		needed[r.Object] = true
@@ -197,7 +212,7 @@ func (a auditor) checkBuilding(old *pb.Manifest, d definition) {
 	} else if partway && len(stageParts(a.manifest, 1)) != len(stageParts(old, 1)) {
 		a.j.stats["builds resumed with other partitions"]++
 	}
-	if after == 1 && a.manifest.Held != nil {
+	if after == 1 && a.manifest.Transaction != nil {
 		a.j.stats["swaps that wait for a transaction"]++
 	}
 	for _, o := range a.manifest.Outputs {
@@ -234,10 +249,11 @@ func (j *job) mutateSwap(before, manifest *pb.Manifest) {
 	b, swapped := manifest.Build, before.Build != nil && manifest.Build == nil
 	switch {
 	case j.rules[SwapPartial] && b != nil && len(b.Backfills)+len(b.Sources) == 0,
-		j.rules[SwapUnreplayed] && b != nil && manifest.Held == nil && len(b.Sources) == 0:
+		j.rules[SwapUnreplayed] && b != nil && manifest.Transaction == nil && len(b.Sources) == 0:
 		manifest.Build = nil
+		manifest.Results = definitionOf(manifest).records()
 		checkpoint.DropUnreferenced(manifest)
-	case j.rules[SwapInSteps] && swapped && len(before.Build.Replaced) > 0:
+	case j.rules[SwapInSteps] && swapped && before.Results[0].Rows != nil:
 		manifest.Build = &pb.Build{Results: before.Build.Results}
 	case j.rules[KeepReplaced] && swapped:
 		for _, key := range replacedOnly(before) {
@@ -249,7 +265,7 @@ func (j *job) mutateSwap(before, manifest *pb.Manifest) {
 // replacedOnly returns the objects that only the rows of replaced views reference.
 func replacedOnly(manifest *pb.Manifest) []string {
 	c := proto.CloneOf(manifest)
-	c.Build = nil
+	c.Results = nil
 	checkpoint.DropUnreferenced(c)
 	return checkpoint.Collectable(c, checkpoint.Garbage(manifest, c))
 }

@@ -190,9 +190,9 @@ func (c *coordinator) commitDone() {
 		defer maps.Copy(c.flow, newFlow())
 	}
 	if c.j.rules[AnswerHeld] {
-		held := c.manifest.Held
-		c.manifest.Held = nil
-		defer func() { c.manifest.Held = held }()
+		held := c.manifest.Transaction
+		c.manifest.Transaction = nil
+		defer func() { c.manifest.Transaction = held }()
 	}
 	c.m.CommitDone(c.now())
 }

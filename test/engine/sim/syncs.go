@@ -60,7 +60,7 @@ func (j *job) requestSync() {
 // answerSyncs checks the manifest with which the Driver would answer each sync that is done.
 func (c *coordinator) answerSyncs() {
 	c.syncs = slices.DeleteFunc(c.syncs, func(r *syncRequest) bool {
-		r.held = r.held || c.manifest.Held != nil
+		r.held = r.held || c.manifest.Transaction != nil
 		if r.round > c.m.Synced() {
 			return false
 		}
@@ -75,7 +75,7 @@ func (c *coordinator) answerSyncs() {
 // them.
 func (c *coordinator) checkFresh(r *syncRequest) {
 	j, read := c.j, readOf(c.manifest)
-	if c.manifest.Held != nil || c.manifest.Build != nil {
+	if c.manifest.Transaction != nil || c.manifest.Build != nil {
 		j.fail("stale read: round %d is done, but readers do not see checkpoint %d", r.round, c.manifest.Epoch)
 	}
 	for s := range allSplits {

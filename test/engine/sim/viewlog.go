@@ -94,7 +94,7 @@ type follower struct {
 
 // follow may let the follower read a manifest that has just been committed.
 func (a auditor) follow(read []row) {
-	f, l, isWhole := &a.j.follower, checkpoint.ViewLogOf(a.manifest, viewTable), a.manifest.Held == nil
+	f, l, isWhole := &a.j.follower, checkpoint.ViewLogOf(a.manifest, viewTable), a.manifest.Transaction == nil
 	if f.expected == nil {
 		f.expected = map[uint64][]row{}
 	}
