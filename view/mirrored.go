@@ -142,12 +142,13 @@ func (m *MirroredTable) isComplete(c storedCopy) bool {
 	if splits := checkpoint.SourceOf(manifest, source.Name).GetSplits(); len(splits) == 0 || splits[0].Position == "" {
 		return false
 	}
-	for _, name := range manifest.GetBuild().GetResults() {
-		if n := m.plan.Node(name); n == nil || slices.Contains(m.plan.SourcesOf(n), source) {
-			return false
-		}
-	}
-	return true
+	return !slices.Contains(manifest.GetBuild().GetSources(), source.Name)
+}
+
+// IsBeingRead reports whether the job is still reading rows or columns of the table for its views.
+func (m *MirroredTable) IsBeingRead() bool {
+	copies, _ := m.copies() // Scan reports the error
+	return slices.ContainsFunc(copies, func(c storedCopy) bool { return !m.isComplete(c) })
 }
 
 // choose returns a complete copy that has some columns.

@@ -15,7 +15,9 @@ import (
 //
 //   - It has begun: the sources are being listed, and the readers probe the end of their splits.
 //   - It is reached: all of that input has been read. The next round may begin.
-//   - It is done: a checkpoint with that input is committed, and visible to readers.
+//   - It is done: a checkpoint with that input is committed, and the views that serve show it.
+//
+// Only the rounds of a short run also wait for builds and copies.
 //
 // Round 1 begins with the term, whose start has listed the sources. A short run waits for it. Each
 // later round serves the requests that arrived before it began.
@@ -69,8 +71,8 @@ func firstRound(manifest *pb.Manifest, set Settings, now time.Time) rounds {
 	return r
 }
 
-// RequestSync returns a round that begins after the call. Once Synced has reached it, the views of
-// the committed manifest include all input that was committed before the call. The open round would
+// RequestSync returns a round that begins after the call. Once Synced has reached it, the views that
+// serve include all input that was committed before the call. The open round would
 // not do, because its readers may have probed already.
 //
 // An edit also runs the discoveries of Settings.ListedOnEdit. It does not wait for the open round,
@@ -171,8 +173,14 @@ func (m *Machine) noteListed(listings []checkpoint.Listing, missing []*pb.Split,
 	}
 }
 
-// caughtUp reports whether every split that has been discovered has reached the end of a round.
+// caughtUp is like hasReached, but includes the input of builds and copies.
 func (m *Machine) caughtUp(round uint64) bool {
+	return m.hasReached(round) && !m.anyRunner(func(w *member) bool { return w.progress.GetBuilding() })
+}
+
+// hasReached reports whether the workers have reached the end of a round, with every split that has
+// been discovered.
+func (m *Machine) hasReached(round uint64) bool {
 	latest := m.manifest
 	if m.commit != nil {
 		latest = m.commit.body
@@ -194,7 +202,7 @@ func (m *Machine) coveringEpoch() (epoch uint64) {
 // advanceRounds moves the rounds to their next states.
 func (m *Machine) advanceRounds(now time.Time) {
 	r := &m.rounds
-	if r.reached < r.begun && m.caughtUp(r.begun) {
+	if r.reached < r.begun && m.hasReached(r.begun) && (m.set.UntilIdle == 0 || m.caughtUp(r.begun)) {
 		m.reachRound(now)
 	}
 	if r.reached == r.begun && r.wanted > r.begun {
@@ -202,7 +210,7 @@ func (m *Machine) advanceRounds(now time.Time) {
 	}
 	for len(r.uncommitted) > 0 {
 		oldest := &r.uncommitted[0]
-		if m.manifest.Epoch < oldest.epoch || !showsLastCheckpoint(m.manifest) {
+		if m.manifest.Epoch < oldest.epoch || !m.showsLastCheckpoint() {
 			break
 		}
 		if oldest.extra > 0 && m.stats().lagging { // the input may have closed a window that has yet to fire
@@ -235,6 +243,11 @@ func (m *Machine) reachRound(now time.Time) {
 	if len(r.unlisted) > 0 {
 		return
 	}
+	// The client may be waiting for a build, which ends only at a checkpoint.
+	if m.set.UntilIdle == 0 && checkpoint.HasUnfinishedResults(m.manifest) && m.hasChanges() {
+		epoch = max(epoch, m.manifest.Epoch+1)
+		r.epoch = max(r.epoch, epoch)
+	}
 	r.reached = r.begun
 	next := reachedRound{number: r.begun, epoch: epoch, extra: 1}
 	if m.set.UntilIdle > 0 {
@@ -259,9 +272,9 @@ func (m *Machine) nextRelist(now time.Time) (at time.Time) {
 // restart reopens the uncommitted rounds, because the workers must read their input again.
 func (r *rounds) restart() { r.reached, r.uncommitted, r.epoch = r.done, nil, 0 }
 
-// showsLastCheckpoint reports whether readers see all views as of the manifest's epoch.
-func showsLastCheckpoint(manifest *pb.Manifest) bool {
-	return manifest.Transaction == nil && !checkpoint.HasUnfinishedResults(manifest)
+// showsLastCheckpoint reports whether the views that rounds wait for show the manifest's epoch.
+func (m *Machine) showsLastCheckpoint() bool {
+	return m.manifest.Transaction == nil && (m.set.UntilIdle == 0 || !checkpoint.HasUnfinishedResults(m.manifest))
 }
 
 // minRetry is the shortest time between checkpoints that a round takes in the hope that they help.

@@ -98,6 +98,15 @@ func TestSyncWaitsForTheEndOfATransaction(t *testing.T) {
 	r.wantSynced(round)
 }
 
+func TestSyncDoesNotWaitForABuild(t *testing.T) {
+	r := newSyncRig(t)
+	r.m.manifest.Build = &pb.Build{Results: []string{"v"}, Backfills: []*pb.Backfill{checkpoint.NewBackfill("b")}}
+	round := r.sync(false)
+	r.progress(&pb.Progress{Rows: 11, CaughtUp: round, CoveredBy: 2, Building: true})
+	r.report(r.fit(2, 11))
+	r.wantSynced(round)
+}
+
 func TestRestartRepeatsARound(t *testing.T) {
 	r := newSyncRig(t)
 	round := r.sync(false)

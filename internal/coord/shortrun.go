@@ -17,7 +17,7 @@ import (
 // it.
 func (m *Machine) advanceShortRun(now time.Time) bool {
 	awaitsRound := m.rounds.done == 0 && !m.endsInTransaction
-	if m.idleStop && m.commit == nil && m.mayStop() && awaitsRound && !showsLastCheckpoint(m.manifest) {
+	if m.idleStop && m.commit == nil && m.mayStop() && awaitsRound && !m.showsLastCheckpoint() {
 		// The last barrier fell inside a transaction, say. Another checkpoint releases the sources.
 		m.cancelIdleStop()
 		m.stoppedEarly, m.rounds.epoch = true, m.manifest.Epoch+1

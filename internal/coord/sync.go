@@ -28,7 +28,7 @@ type SyncRequest struct {
 // SyncReply is the answer to a SyncRequest.
 type SyncReply struct {
 	Done bool
-	// Manifest is set if Done. It is committed and read-only, and its visible views include all
+	// Manifest is set if Done. It is committed and read-only, and its serving views include all
 	// input that was committed before the call, or before the first call with the ticket.
 	Manifest *pb.Manifest
 	Waiting  string // if not Done: what the round waits for, in the user's terms
@@ -50,7 +50,7 @@ func (d *Driver) complete(round uint64, manifest *pb.Manifest) {
 	}
 }
 
-// Sync waits until the job's views include all input that was committed before the call, or for
+// Sync waits until the serving views include all input that was committed before the call, or for
 // r.Wait. If the term ends first, the error is of kind Retry, and the caller should ask the next
 // leader. Sync is safe for concurrent use, also before Run.
 func (d *Driver) Sync(ctx context.Context, r SyncRequest) (SyncReply, error) {
@@ -130,7 +130,7 @@ func (m *Machine) waitingFor(round uint64, now time.Time) string {
 			return why
 		}
 	}
-	if build := checkpoint.SummarizeBuild(manifest); build != nil {
+	if build := checkpoint.SummarizeBuild(manifest); build != nil && m.set.UntilIdle > 0 {
 		return describeBuild(build)
 	}
 	if round > m.rounds.reached {

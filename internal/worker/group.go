@@ -299,6 +299,7 @@ func (g *group) progress(now time.Time) *pb.Progress {
 		Replan:     g.lanes.NeedsReplan(),
 
 		CaughtUp:    caughtUp.Round,
+		Building:    caughtUp.Building,
 		Discoveries: caughtUp.Discoveries,
 		CoveredBy:   caughtUp.CoveredBy,
 		Behind:      g.lanes.Behind(),

@@ -3,6 +3,7 @@ package fresh
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net/http"
 	"sync"
 	"time"
@@ -22,6 +23,9 @@ type Options struct {
 	Edit bool
 	// MaxStaleness skips the sync if this client began a successful one within that time.
 	MaxStaleness time.Duration
+	// Awaits describes a build in a commit that the caller must wait for, or returns "". If it is
+	// nil, the sync waits for no build.
+	Awaits func(*view.View) string
 }
 
 // Result is the outcome of a sync.
@@ -77,7 +81,7 @@ var errClosed = errors.New("the database is closed")
 
 // Sync waits until a job has committed all input that its sources had committed before the call,
 // and returns such a commit. Later commits include that input too. It asks again after a new plan,
-// a failover or a restore.
+// a failover or a restore. The views that are being built lack that input; see Options.Awaits.
 //
 // If the job is stopped, has failed or cannot be reached, the error is an *Error that matches
 // ErrUnreachable. If ctx ends, it is an *Error that says what the job was waiting for. If the job
@@ -94,8 +98,43 @@ func (c *Client) Last(name string) *view.View {
 	return nil
 }
 
-// sync is Sync for a job that the given runs follow, directly or not.
-func (c *Client) sync(ctx context.Context, name string, o Options, followers []string) (_ Result, err error) {
+// While a sync waits for a build, it repeats its round at growing intervals.
+const (
+	firstBuildPoll = 10 * time.Millisecond
+	lastBuildPoll  = time.Second
+)
+
+// DescribeBuild returns the result of Options.Awaits for a view, which may be nil.
+func DescribeBuild(m *view.Materialized) string {
+	if m == nil || m.Building == "" {
+		return ""
+	}
+	return fmt.Sprintf("%s is being built (%s)", m.Name, m.Building)
+}
+
+// sync is Sync for a job that the given runs follow, directly or not. It waits for a build between
+// rounds, because other requests share these.
+func (c *Client) sync(ctx context.Context, name string, o Options, followers []string) (Result, error) {
+	r, err := c.syncOnce(ctx, name, o, followers)
+	began := c.clock.Now()
+	for err == nil && o.Awaits != nil {
+		build := o.Awaits(r.Commit)
+		if build == "" {
+			break
+		}
+		pause := min(max(firstBuildPoll, c.clock.Now().Sub(began)/4), lastBuildPoll)
+		if err = c.clock.Sleep(ctx, pause); err == nil {
+			r, err = c.syncOnce(ctx, name, Options{}, followers)
+		}
+		if err != nil && ctx.Err() != nil {
+			return Result{}, &Error{Job: name, State: "has not caught up", Detail: build, Cause: context.Cause(ctx)}
+		}
+	}
+	return r, err
+}
+
+// syncOnce is like sync, but ignores Options.Awaits.
+func (c *Client) syncOnce(ctx context.Context, name string, o Options, followers []string) (_ Result, err error) {
 	began := c.clock.Now()
 	var last success
 	j := c.known(name)

@@ -1,6 +1,7 @@
 package fresh
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -13,6 +14,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/control/health"
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/objstore"
+	"github.com/sabot-stream/sabot/view"
 )
 
 // followedView is a view of another job.
@@ -91,9 +93,9 @@ func (c *Client) syncProducers(ctx context.Context, follower *pb.Manifest, views
 	var mu sync.Mutex
 	failures := map[plan.ViewAddress]*Error{}
 	group, groupCtx := errgroup.WithContext(ctx)
-	for producer, addresses := range viewsByJob {
+	for _, addresses := range viewsByJob {
 		group.Go(func() error {
-			r, err := c.syncProducer(groupCtx, producer, followers)
+			r, err := c.syncProducer(groupCtx, addresses, followers)
 			if err != nil && !errors.Is(err, ErrUnreachable) {
 				return err
 			}
@@ -111,12 +113,21 @@ func (c *Client) syncProducers(ctx context.Context, follower *pb.Manifest, views
 	return failures, group.Wait()
 }
 
-func (c *Client) syncProducer(ctx context.Context, producer plan.ViewAddress, followers []string) (Result, error) {
+// syncProducer syncs some views of one job.
+func (c *Client) syncProducer(ctx context.Context, views []plan.ViewAddress, followers []string) (Result, error) {
+	producer := views[0]
 	home, err := c.clientFor(ctx, producer.Bucket)
 	if err != nil {
 		return Result{}, unreachable(producer.Job, "is in a bucket that cannot be opened", err.Error())
 	}
-	r, err := home.sync(ctx, producer.Job, Options{}, followers)
+	awaits := func(commit *view.View) (build string) {
+		for _, v := range views {
+			m, _ := commit.Find(v.View) // for a missing view, see whyStale
+			build = cmp.Or(build, DescribeBuild(m))
+		}
+		return build
+	}
+	r, err := home.sync(ctx, producer.Job, Options{Awaits: awaits}, followers)
 	if errors.Is(err, objstore.ErrNotFound) {
 		return Result{}, unreachable(producer.Job, "does not exist, but another job follows it", "")
 	}

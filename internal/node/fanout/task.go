@@ -79,7 +79,7 @@ func serve(ctx context.Context, t Task, payload []byte) (r reply, err error) {
 	if err := s.run(ctx, w, script[:barrier], script[barrier:]); err != nil {
 		return r, err
 	}
-	r.CaughtUp = s.progress.GetCaughtUp() > 0
+	r.CaughtUp = hasCaughtUp(s.progress)
 	r.messages, err = encode(ctx, t.Store, manifest, s.results())
 	return r, err
 }
@@ -129,7 +129,7 @@ func (s *session) run(ctx context.Context, w *worker.Worker, start, barrier []*p
 	if s.reads {
 		readUntil = time.After(s.Read)
 	}
-	if err := s.until(ctx, readUntil, func() bool { return s.progress.GetCaughtUp() > 0 || s.full() }); err != nil {
+	if err := s.until(ctx, readUntil, func() bool { return hasCaughtUp(s.progress) || s.full() }); err != nil {
 		return err
 	}
 	barrier[0].GetSnapshot().Hold = true // later rows would be read again
@@ -232,7 +232,7 @@ func (s *session) loadAtBarrier() *pb.Load {
 	for _, split := range s.report.Splits {
 		x := &pb.SplitLoad{Source: split.Source, Id: split.Id, LagRows: -1, LagUs: -1}
 		switch m := measured[splitID{split.Source, split.Id}]; {
-		case s.progress.GetCaughtUp() > 0:
+		case hasCaughtUp(s.progress):
 			x.LagRows, x.LagUs = 0, 0
 		case m != nil:
 			if x = proto.CloneOf(m); x.LagRows > 0 {
@@ -245,3 +245,6 @@ func (s *session) loadAtBarrier() *pb.Load {
 	}
 	return load
 }
+
+// hasCaughtUp reports whether a task has read all available input, including that of builds.
+func hasCaughtUp(p *pb.Progress) bool { return p.GetCaughtUp() > 0 && !p.GetBuilding() }

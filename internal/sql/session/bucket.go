@@ -145,10 +145,18 @@ func (x *execution) relationNamed(job string, views []*view.Materialized, id par
 		return jobRelation{job: job, view: v}
 	}
 	tables, _ := x.jobs.MirroredTables(job) // viewsOf has reported a damaged plan
-	if found := binder.Find(tables, func(t *view.MirroredTable) string { return t.Name }, id.Identifier); len(found) == 1 {
-		return jobRelation{job: job, table: tables[found[0]]}
+	if t := tableNamed(tables, id); t != nil {
+		return jobRelation{job: job, table: t}
 	}
 	return jobRelation{}
+}
+
+// tableNamed returns the mirrored table that an identifier denotes, or nil.
+func tableNamed(tables []*view.MirroredTable, id parser.Ident) *view.MirroredTable {
+	if found := binder.Find(tables, func(t *view.MirroredTable) string { return t.Name }, id.Identifier); len(found) == 1 {
+		return tables[found[0]]
+	}
+	return nil
 }
 
 // viewNamed returns the view that an identifier denotes, or nil.

@@ -106,7 +106,11 @@ func (x *execution) newestJob(ctx context.Context, name string) (storedJob, erro
 	if err != nil {
 		return storedJob{}, err
 	}
-	job := storedJob{commit: commit, manifest: commit.Manifest()}
+	return decodeJob(commit)
+}
+
+func decodeJob(commit *view.View) (job storedJob, err error) {
+	job = storedJob{commit: commit, manifest: commit.Manifest()}
 	job.plan, err = checkpoint.PlanOf(job.manifest)
 	return job, err
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 
 	"github.com/sabot-stream/sabot/arrow/sqlstate"
+	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/internal/control/fresh"
 	"github.com/sabot-stream/sabot/internal/parser"
 	"github.com/sabot-stream/sabot/objstore"
@@ -36,7 +37,7 @@ func (x *execution) refresh(ctx context.Context, n *parser.Refresh) error {
 			return problem(activeTransaction, "this transaction has already read job %s, and keeps seeing those rows: "+
 				"refresh before its first read, or after its end", job)
 		}
-		return x.checkNotFailed(job, v)
+		return x.checkFresh(job, v)
 	})
 }
 
@@ -81,7 +82,7 @@ func (x *execution) findToRead(ctx context.Context, name []parser.Ident) (jobRel
 	}
 	x.watch(always) // a function commits nothing until a statement wakes it
 	if found.view != nil {
-		if err := x.checkNotFailed(found.job, found.view); err != nil {
+		if err := x.checkFresh(found.job, found.view); err != nil {
 			return jobRelation{}, err
 		}
 	}
@@ -116,7 +117,9 @@ func (x *execution) viewsAfterSync(ctx context.Context, job string, name []parse
 			return views, exists, err
 		}
 	}
-	_, err := fetch(x, syncOfJob(job), func() (struct{}, error) { return struct{}{}, x.syncWith(ctx, job, o) })
+	names := x.namesIn(job, name)
+	o.Awaits = func(commit *view.View) string { return x.buildAmong(job, commit, names) }
+	_, err := fetch(x, syncOfJob(job), func() (struct{}, error) { return struct{}{}, x.syncJob(ctx, job, o) })
 	if errors.Is(err, objstore.ErrNotFound) { // the job has been removed since the last sync
 		return nil, false, nil
 	}
@@ -126,16 +129,51 @@ func (x *execution) viewsAfterSync(ctx context.Context, job string, name []parse
 	return x.viewsOf(ctx, job)
 }
 
-// syncJob waits until a job has committed all earlier input. The statement then sees such a commit,
-// unless it or its transaction has already read rows of the job. With edit, the job also looks for
-// the requests of clients. The caller must have checked the grants, and must not hold the lock.
-//
-// If the job is stopped, has failed or cannot be reached, the error matches fresh.ErrUnreachable.
-func (x *execution) syncJob(ctx context.Context, job string, edit bool) error {
-	return x.syncWith(ctx, job, fresh.Options{Edit: edit})
+// namesIn returns the names by which the statement may refer to relations of a job, also through
+// plain views. One commit must serve them all. The caller holds the lock.
+func (x *execution) namesIn(job string, first []parser.Ident) []parser.Ident {
+	names := []parser.Ident{first[len(first)-1]}
+	seen := map[*relation]bool{}
+	for refs := parser.NodesOf[*parser.TableRef](x.Tree); len(refs) > 0; refs = refs[1:] {
+		name := refs[0].Name
+		if len(name) == 1 || name[len(name)-2].Normalized() == job {
+			names = append(names, name[len(name)-1])
+		}
+		if r, err := x.lookup(name); err == nil && r.view != nil && !seen[r] {
+			seen[r] = true
+			refs = append(refs, parser.NodesOf[*parser.TableRef](r.view.Query)...)
+		}
+	}
+	return names
 }
 
-func (x *execution) syncWith(ctx context.Context, job string, o fresh.Options) error {
+// buildAmong describes a relation with one of some names that is being built, or returns "".
+func (x *execution) buildAmong(job string, commit *view.View, names []parser.Ident) string {
+	views, _ := x.jobs.Visible(job, commit) // viewsOf reports a damaged plan
+	for _, id := range names {
+		if v := viewNamed(views, id); v != nil {
+			if build := fresh.DescribeBuild(v); build != "" {
+				return build
+			}
+			continue
+		}
+		if !checkpoint.HasUnfinishedResults(commit.Manifest()) { // which saves listing the tables
+			continue
+		}
+		tables, _ := commit.MirroredTables()
+		if t := tableNamed(tables, id); t != nil && t.IsBeingRead() {
+			return fmt.Sprintf("table %s is being read for a view", t.Name)
+		}
+	}
+	return ""
+}
+
+// syncJob waits until a job has committed all earlier input. The statement then sees such a commit,
+// unless it or its transaction has already read rows of the job. The caller must have checked the
+// grants, and must not hold the lock.
+//
+// If the job is stopped, has failed or cannot be reached, the error matches fresh.ErrUnreachable.
+func (x *execution) syncJob(ctx context.Context, job string, o fresh.Options) error {
 	synced, err := x.db.syncs.Sync(ctx, job, o)
 	if failure, ok := errors.AsType[*fresh.Error](err); ok {
 		return x.explainSync(job, failure, o.Edit)
@@ -182,11 +220,15 @@ func (x *execution) explainSync(job string, e *fresh.Error, edit bool) error {
 	return syncError{x.interruptedSync, e.Cause}
 }
 
-// checkNotFailed refuses a view that the last sync of its job has not advanced. The job has set it
-// aside, or it depends on another job that cannot be reached.
-func (x *execution) checkNotFailed(job string, v *view.Materialized) error {
+// checkFresh refuses a view that the last sync of its job has not advanced. The job has set it
+// aside or is building it, or it depends on another job that cannot be reached.
+func (x *execution) checkFresh(job string, v *view.Materialized) error {
 	if stale := x.staleViews[job][v.Name]; stale != nil {
 		return x.explainSync(job, stale, false)
+	}
+	if v.Building != "" {
+		return problem(notFresh, "view %s.%s was being built (%s) when this transaction first read its job: "+
+			"read the view in a new transaction", job, v.Name, v.Building)
 	}
 	if v.Failure == "" {
 		return nil

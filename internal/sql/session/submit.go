@@ -18,6 +18,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/control/request"
 	"github.com/sabot-stream/sabot/internal/parser"
 	"github.com/sabot-stream/sabot/internal/plan"
+	"github.com/sabot-stream/sabot/view"
 )
 
 const (
@@ -25,7 +26,7 @@ const (
 	firstEditPoll = 20 * time.Millisecond
 	lastEditPoll  = time.Second
 	// syncGrace is how long a statement waits for a sync once its own views are built. The sync brings in the
-	// latest writes, but also waits for other builds, and for sources that these views do not read.
+	// latest writes, but also waits for sources that these views do not read.
 	syncGrace = 2 * time.Second
 	// maxFutileSyncs is the number of syncs after which a job must have seen a request.
 	maxFutileSyncs = 3
@@ -75,7 +76,7 @@ func (x *execution) submit(ctx context.Context, job storedJob, e *jobEdit) (clie
 	hasStar := func(view string) bool { return clientview.StarsOf(job.plan, view) != nil }
 	if err == nil && isCertain && slices.ContainsFunc(change.Awaited, hasStar) {
 		// An unchanged SELECT * must gain the columns of a migration that the job has yet to notice.
-		if x.syncJob(ctx, e.job, true) == nil { // otherwise the last commit is all that is known
+		if x.syncJob(ctx, e.job, fresh.Options{Edit: true}) == nil { // otherwise the last commit is all that is known
 			if job, err = x.newestJob(ctx, e.job); err == nil {
 				change, isCertain, err = x.try(ctx, job, e)
 			}
@@ -116,7 +117,8 @@ func (w *editWaiter) wait(ctx context.Context) error {
 	defer syncing.Wait()
 	defer stop()
 	synced := make(chan error, 1)
-	startSync := func() { syncing.Go(func() { synced <- w.syncJob(syncCtx, w.edit.job, true) }) }
+	options := fresh.Options{Edit: true, Awaits: w.unfinishedBuild}
+	startSync := func() { syncing.Go(func() { synced <- w.syncJob(syncCtx, w.edit.job, options) }) }
 	startSync()
 
 	var builtAt time.Time
@@ -162,6 +164,14 @@ func (w *editWaiter) wait(ctx context.Context) error {
 			startSync()
 		}
 	}
+}
+
+// unfinishedBuild implements fresh.Options.Awaits.
+func (w *editWaiter) unfinishedBuild(commit *view.View) string {
+	if job, err := decodeJob(commit); err == nil && w.isSettled(job) { // wait handles the other cases
+		return w.progress(job)
+	}
+	return ""
 }
 
 func (w *editWaiter) isSettled(job storedJob) bool {

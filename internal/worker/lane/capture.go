@@ -110,6 +110,15 @@ func (s *activeSplit) inSnapshot() bool {
 	}
 }
 
+// owesRows reports whether the reader has yet to complete a copy of the table, or of some columns.
+func (s *activeSplit) owesRows() bool {
+	if s.in.isMirrored() {
+		return s.in.copying(s.position)
+	}
+	c := s.in.capture
+	return c != nil && c.Copying != nil && c.Copying(s.position)
+}
+
 // holdsSinks reports whether sinks must wait while the split is inSnapshot. A plain copy of a table
 // may grow visibly.
 func (s *activeSplit) holdsSinks() bool { return s.in.normalized() }

@@ -11,11 +11,17 @@ import (
 )
 
 // In a round, each split finds the current end of its input, and is read up to there; see package
-// coord. A split has caught up once it has reached the end of any round since its lane started.
+// coord. A split has caught up once it has reached the end of any round since its lane started,
+// and its reader has no rows left to copy.
+//
+// A round waits neither for copies and backfills, nor for a source that only builds read. Their
+// results include the round's input all the same by the time they serve, because a split catches up
+// only at the end of the round that is open then.
 
 // Reached is the latest round whose end some lanes have reached. The fields are as in pb.Progress.
 type Reached struct {
 	Round, Discoveries, CoveredBy uint64
+	Building                      bool
 }
 
 // laneRounds is the progress of a source lane in the rounds.
@@ -39,6 +45,7 @@ type probe struct {
 	reader  connectors.EndProber // nil unless the reader is one
 	round   uint64
 	reached bool // according to the reader, after an earlier Read
+	copies  bool // some of the reader's splits still owed rows then
 }
 
 // begin probes a reader before its first Read in a round.
@@ -59,8 +66,9 @@ func (s *Set) BeginRound(round uint64) {
 }
 
 // CaughtUp returns the latest round that all lanes have reached. A short run may end on it, so
-// there is none until overdue processing-time timers have fired, and backfills have finished.
+// there is none until overdue processing-time timers have fired.
 func (s *Set) CaughtUp() Reached {
+	all := Reached{Round: math.MaxUint64, Discoveries: math.MaxUint64}
 	for _, l := range s.keyed {
 		if len(l.tickers) > 0 && !l.ticked.Load() {
 			return Reached{}
@@ -68,16 +76,18 @@ func (s *Set) CaughtUp() Reached {
 		// A task without sources gets its barrier only once it has caught up, and a backfill may
 		// need many.
 		if l.behind.Load() && len(s.sources) > 0 {
-			return Reached{}
+			all.Building = true
 		}
 	}
-	all := Reached{Round: math.MaxUint64, Discoveries: math.MaxUint64}
 	for _, l := range s.sources {
 		r := l.rounds.reached.Load()
 		if r == nil {
 			return Reached{}
 		}
-		all = Reached{min(all.Round, r.Round), min(all.Discoveries, r.Discoveries), max(all.CoveredBy, r.CoveredBy)}
+		all.Round = min(all.Round, r.Round)
+		all.Discoveries = min(all.Discoveries, r.Discoveries)
+		all.CoveredBy = max(all.CoveredBy, r.CoveredBy)
+		all.Building = all.Building || r.Building
 	}
 	return all
 }
@@ -106,11 +116,14 @@ func (l *sourceLane) joinRound() bool {
 	return true
 }
 
+// joinsRounds reports whether rounds wait for the split.
+func (s *activeSplit) joinsRounds() bool { return !s.in.hidden || s.reached > 0 }
+
 // countBehind counts the splits that have yet to reach the end of the open round.
 func (l *sourceLane) countBehind() {
 	l.rounds.behind = 0
 	for _, s := range l.splits {
-		if s.isBefore(l.rounds.open) {
+		if s.isBefore(l.rounds.open) && s.joinsRounds() {
 			l.rounds.behind++
 		}
 	}
@@ -120,7 +133,7 @@ func (l *sourceLane) countBehind() {
 
 func (l *sourceLane) showAwaited() {
 	for _, s := range l.splits {
-		if l.rounds.behind > 0 && s.isBefore(l.rounds.open) {
+		if l.rounds.behind > 0 && s.isBefore(l.rounds.open) && s.joinsRounds() {
 			l.rounds.awaited.Store(&s.in.name)
 			return
 		}
@@ -132,9 +145,12 @@ func (l *sourceLane) showAwaited() {
 // they have consumed the result of a Read. The first split holds the probe.
 func (l *sourceLane) noteRead(splits []*activeSplit, hasRecords bool) {
 	p := &splits[0].probe
-	wasReached := p.reached
+	wasReached := p.reached && !p.copies
 	if p.reader != nil {
 		p.reached = p.reached || p.reader.ReachedEnd()
+	}
+	if p.reached && !wasReached {
+		p.copies = slices.ContainsFunc(splits, (*activeSplit).owesRows)
 	}
 	for _, s := range splits {
 		switch {
@@ -150,12 +166,28 @@ func (l *sourceLane) noteRead(splits []*activeSplit, hasRecords bool) {
 			}
 		case !p.reached || p.round < l.rounds.open:
 			// A truncation may have kept the reader from being probed in this round.
-		case s.reached > 0 || s.drained || (wasReached && hasRecords):
+		case p.copies:
+			// The reader has answered for its log. It is never empty before the end of its copies.
+			l.noteCopy(s, s.owesRows())
+			l.reach(s)
+		case !s.isBehind() || s.drained || (wasReached && hasRecords):
 			// A short run ends when its splits first catch up. A quiet split must have been found
 			// empty by then, or it would hold the watermark back.
+			l.noteCopy(s, false)
 			l.reach(s)
 		}
 	}
+}
+
+// noteCopy records whether a split that has reached the end of its log still owes rows.
+func (l *sourceLane) noteCopy(s *activeSplit, owesRows bool) {
+	if owesRows && s.reached < l.rounds.open {
+		l.rounds.hasRows = true // only a checkpoint can tell readers that the table's views are behind
+	}
+	if s.awaitsCopy && !owesRows {
+		l.dirty.Store(true) // some results may wait only for this split
+	}
+	s.awaitsCopy = owesRows
 }
 
 // reach records that a split has reached the end of the open round, or has ended.
@@ -166,8 +198,10 @@ func (l *sourceLane) reach(s *activeSplit) {
 	if s.reached == 0 && slices.Contains(l.manifest.Load().GetBuild().GetSources(), s.in.name) {
 		l.dirty.Store(true) // a swap may wait only for this split
 	}
+	if s.joinsRounds() {
+		l.rounds.behind--
+	}
 	s.reached = l.rounds.open
-	l.rounds.behind--
 	if l.rounds.awaited.Load() == &s.in.name {
 		l.showAwaited()
 	}
@@ -179,10 +213,14 @@ func (l *sourceLane) noteCaughtUp() {
 	r := &l.rounds
 	last := r.reached.Load()
 	isKnown := last != nil && last.Round == r.open && last.Discoveries == l.found
-	if r.behind > 0 || isKnown || l.replaying() {
+	if r.behind > 0 || (isKnown && !last.Building) || l.replaying() {
 		return
 	}
-	if l.awaited && !l.hasCaughtUp() {
+	isBuilding := slices.ContainsFunc(l.splits, (*activeSplit).isBehind)
+	if isKnown && isBuilding {
+		return
+	}
+	if l.awaited && !isBuilding && !l.hasCaughtUp() {
 		l.dirty.Store(true)
 	}
 	// The barrier that the lane has passed last has all of its rows, unless it has read more since.
@@ -190,12 +228,12 @@ func (l *sourceLane) noteCaughtUp() {
 	if r.hasRows || l.dirty.Load() {
 		covering++
 	}
-	r.reached.Store(&Reached{r.open, l.found, covering})
+	r.reached.Store(&Reached{r.open, l.found, covering, isBuilding})
 	l.progress.notify()
 }
 
-// hasCaughtUp reports whether all splits that the lane knows have reached the end of some round.
+// hasCaughtUp reports whether all splits that the lane knows have caught up.
 func (l *sourceLane) hasCaughtUp() bool {
 	last := l.rounds.reached.Load()
-	return last != nil && last.Discoveries == l.found
+	return last != nil && last.Discoveries == l.found && !last.Building
 }

@@ -127,6 +127,8 @@ type activeSplit struct {
 	state    *readerstate.Store // of that table
 	assigned []assignedTimes    // by assigner
 	splitState
+	awaitsCopy bool // it owed rows when it last reached the end of its log
+
 	waits    bool                // blocked until its predecessors end
 	settled  bool                // it has ended, and its successors are known
 	reached  uint64              // the latest round whose end it has reached; 0: none
@@ -168,7 +170,7 @@ func (s *activeSplit) idleIf(hasTimes bool) bool {
 }
 
 // isBehind reports whether the split has yet to catch up with its input since the lane started.
-func (s *activeSplit) isBehind() bool { return s.isBefore(1) }
+func (s *activeSplit) isBehind() bool { return s.isBefore(1) || s.awaitsCopy }
 
 // isHidden reports whether only builds read the split, and cannot end before it has caught up.
 func (s *activeSplit) isHidden() bool { return s.in.hidden && s.isBehind() }

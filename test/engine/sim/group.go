@@ -282,6 +282,7 @@ func (g *group) progress() {
 	}
 	if g.j.synced {
 		g.probe()
+		p.Building = g.backfill != nil && g.behind()
 		p.CaughtUp, p.Discoveries, p.CoveredBy = g.rounds.caughtUp, g.rounds.discoveries, g.rounds.coveredBy
 	} else if g.backfill != nil && !g.behind() { // only builds wait for round 1
 		p.CaughtUp, p.Discoveries = 1, checkpoint.Discoveries(g.manifest)

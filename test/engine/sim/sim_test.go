@@ -112,7 +112,7 @@ func TestEditedSeeds(t *testing.T) {
 // wantedSynced lists the events that must occur in histories with syncs.
 var wantedSynced = []string{
 	"syncs", "syncs without a commit", "syncs over a restart", "syncs that wait for a transaction",
-	"syncs that wait for a build", "syncs that find splits", "syncs of former leaders", "syncs of several groups",
+	"syncs beside a build", "syncs that find splits", "syncs of former leaders", "syncs of several groups",
 	"restores", "workers killed",
 }
 

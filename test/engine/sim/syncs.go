@@ -75,7 +75,7 @@ func (c *coordinator) answerSyncs() {
 // them.
 func (c *coordinator) checkFresh(r *syncRequest) {
 	j, read := c.j, readOf(c.manifest)
-	if c.manifest.Transaction != nil || c.manifest.Build != nil {
+	if c.manifest.Transaction != nil {
 		j.fail("stale read: round %d is done, but readers do not see checkpoint %d", r.round, c.manifest.Epoch)
 	}
 	for s := range allSplits {
@@ -94,7 +94,7 @@ func (c *coordinator) countSync(r *syncRequest) {
 		"syncs without a commit":            r.before == c.manifest,
 		"syncs over a restart":              r.before.Generation != c.manifest.Generation,
 		"syncs that wait for a transaction": r.held,
-		"syncs that wait for a build":       r.before.Build != nil,
+		"syncs beside a build":              c.manifest.Build != nil,
 		"syncs that find splits":            checkpoint.Discoveries(r.before) != checkpoint.Discoveries(c.manifest),
 		"syncs of former leaders":           c.manifest.Term != c.j.current.Term,
 		"syncs of several groups":           len(c.manifest.Groups) > 1,
@@ -120,7 +120,7 @@ func (g *group) beginRound(n uint64) { g.rounds.open, g.rounds.ends = n, map[int
 // probe probes the splits that the open round has not, and notes whether all have reached their
 // ends.
 func (g *group) probe() {
-	r, isBehind := &g.rounds, g.backfill != nil && g.behind()
+	r, isBehind := &g.rounds, false
 	for s := range allSplits {
 		at, isOwn := g.pos[s]
 		if _, isProbed := r.ends[s]; isOwn && !isProbed {
