@@ -63,14 +63,12 @@ func (l *keyedLane) backfill(hasInput bool) (stepped bool, err error) {
 	}
 	leave := l.enter(n.call(nil))
 	n.pace.Replayer = from.op.(operator.Replayer)
-	emitted := n.counts.out
 	err = n.op.(operator.Backfiller).Step(n.pace, n.node)
 	leave()
 	if err != nil {
 		return false, err
 	}
 	now := l.clock.Now()
-	n.pace.adapt(n.counts.out - emitted)
 	l.backfillAt = now.Add(now.Sub(began))
 	l.dirty.Store(true)
 	if !n.unfinished() {

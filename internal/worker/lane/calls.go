@@ -9,7 +9,6 @@ import (
 
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base/clock"
-	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/plan/udf"
 	"github.com/sabot-stream/sabot/internal/planner"
@@ -176,34 +175,4 @@ func (p *callPacer) resize() {
 
 func (p *callPacer) beginRound() {
 	p.round = paceRound{began: p.clock.Now(), size: p.rows.Load(), headroom: maxGrowth}
-}
-
-// replayPace sizes the steps of a backfill like the chunks of a source, by their range of hashes.
-type replayPace struct {
-	operator.Replayer
-	span  uint64     // of the next step
-	pacer *callPacer // nil: steps are not limited
-}
-
-const firstSpan = 1 << 10 // of 2^32
-
-// Replay implements operator.Replayer.
-func (p *replayPace) Replay(lo, hi uint64, out operator.Collector) (uint64, error) {
-	if p.pacer != nil {
-		hi = min(hi, lo+p.span)
-	}
-	return p.Replayer.Replay(lo, hi, out)
-}
-
-// adapt takes the number of rows that a step has emitted.
-func (p *replayPace) adapt(rows int64) {
-	if p.pacer == nil {
-		return
-	}
-	p.pacer.measure(rows)
-	if want := p.pacer.rows.Load(); 2*rows < want {
-		p.span = min(2*p.span, 1<<32)
-	} else if rows > want {
-		p.span = max(p.span/2, 1)
-	}
 }
