@@ -33,7 +33,7 @@ type clientEdit struct {
 	deferred bool     // further requests must wait for the next start
 	touched  []string // views whose statements a request or an undo has changed
 	retried  []string // views that a client has asked to build again
-	undone   []string // views that are removed, because their first build has failed
+	undone   []string // views that are removed, because their first build has failed or was canceled
 }
 
 // storedClients returns the statements of clients that a start from last, which may be nil, begins with.
@@ -100,21 +100,40 @@ func (e clientEdit) undoFailedBuilds(intent Intent, last *pb.Manifest) (_ client
 			e.undos = append(e.undos, undo)
 			continue
 		}
-		isTouched := func(s plan.Statement) bool { return slices.Contains(undo.Touched, s.Client.View) }
-		e.script = append(slices.DeleteFunc(slices.Clone(e.script), isTouched), undo.Before...)
-		e.touched = append(e.touched, undo.Touched...)
-		for _, view := range undo.Built {
-			if !undo.Before.ClientViews()[view] {
-				e.undone = append(e.undone, view)
-			}
-		}
 		view := undo.Built[failed]
 		refusal := refusalOf(sqlstate.DataException, fmt.Sprintf("the view %q has failed while it was built, so the "+
 			"statement is undone: %s", view, causes[view]))
-		e.outcomes = append(e.outcomes, request.Request{Number: earlier.Number, ID: earlier.Id}.Outcome(refusal))
+		e.revert(undo, earlier, refusal)
 		found = true
 	}
 	return e, found
+}
+
+// revert restores the statements from before a request, and replaces its outcome with a refusal.
+func (e *clientEdit) revert(undo plan.Undo, earlier *pb.Outcome, refusal *plan.Refusal) {
+	isTouched := func(s plan.Statement) bool { return slices.Contains(undo.Touched, s.Client.View) }
+	e.script = append(slices.DeleteFunc(slices.Clone(e.script), isTouched), undo.Before...)
+	e.touched = append(e.touched, undo.Touched...)
+	for _, view := range undo.Built {
+		if !undo.Before.ClientViews()[view] {
+			e.undone = append(e.undone, view)
+		}
+	}
+	e.outcomes = append(e.outcomes, request.Request{Number: earlier.Number, ID: earlier.Id}.Outcome(refusal))
+}
+
+func canceled() *plan.Refusal { return refusalOf(sqlstate.QueryCanceled, "the statement was canceled") }
+
+// cancel settles a request that cancels another. It has no effect if the views of that one are
+// built, or have been changed again.
+func (e *clientEdit) cancel(r request.Request, last *pb.Manifest) {
+	i := slices.IndexFunc(e.undos, func(u plan.Undo) bool { return u.Request == r.Cancel })
+	if earlier := request.Clients.OutcomeOf(last, r.Cancel); i >= 0 && earlier != nil {
+		e.revert(e.undos[i], earlier, canceled())
+		e.undos = slices.Delete(slices.Clone(e.undos), i, i+1)
+		e.applied = append(e.applied, r)
+	}
+	e.outcomes = append(e.outcomes, r.Outcome(nil))
 }
 
 // withRequests applies as many of the pending requests as can share one edit.
@@ -131,6 +150,17 @@ func (e clientEdit) withRequests(outline *plan.Plan, a Attempt, intent Intent, l
 	for _, r := range pending {
 		var change clientview.Change
 		refusal := a.refusals[r.ID]
+		if slices.ContainsFunc(pending, func(later request.Request) bool { return later.Cancel == r.ID }) {
+			refusal = canceled()
+		}
+		if refusal == nil && r.Cancel != "" {
+			if len(e.applied) > 0 {
+				e.deferred = true
+				break
+			}
+			e.cancel(r, last)
+			continue
+		}
 		if refusal == nil {
 			job := clientview.Job{Stored: e.stored, Manifest: last, Script: slices.Concat(outline.Script, e.script)}
 			var err error

@@ -52,7 +52,7 @@ func (l Log) Check(r Request) *plan.Refusal {
 	switch {
 	case l == Clients && (r.IsRepair() || r.Existing != ""):
 		return &plan.Refusal{State: state, Message: "permission denied: only the owner of a job can request a repair"}
-	case l == Owner && len(r.Statements) > 0:
+	case l == Owner && (len(r.Statements) > 0 || r.Cancel != ""):
 		return &plan.Refusal{State: state, Message: "a repair cannot contain statements"}
 	}
 	return nil

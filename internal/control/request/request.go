@@ -25,7 +25,9 @@ type Request struct {
 
 // Action is the change that a request asks for. Its parts take effect together, in one commit.
 type Action struct {
-	Statements []Statement `json:"statements,omitempty"` // of a client; the other parts are the owner's
+	// These two parts are a client's, and the others are the owner's.
+	Statements []Statement `json:"statements,omitempty"`
+	Cancel     string      `json:"cancel,omitempty"` // the id of a request to undo, unless its views are built
 
 	StartOver  bool     `json:"start_over,omitempty"`  // begin a new run with empty state
 	Resnapshot []string `json:"resnapshot,omitempty"`  // tables and mirrors to read again
@@ -92,7 +94,9 @@ func (a Action) flags() (flags []string) {
 func (r Request) HasOptions() bool { return r.AllowStateLoss || r.Existing != "" }
 
 // IsEmpty reports whether the request asks for nothing, as after Withdraw.
-func (r Request) IsEmpty() bool { return !r.IsRepair() && !r.HasOptions() && len(r.Statements) == 0 }
+func (r Request) IsEmpty() bool {
+	return !r.IsRepair() && !r.HasOptions() && len(r.Statements) == 0 && r.Cancel == ""
+}
 
 // String describes a request of the owner, mostly as the flags of sabot repair.
 func (r Request) String() string {

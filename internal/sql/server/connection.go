@@ -49,6 +49,7 @@ type connection struct {
 func newConnection(stream net.Conn, reader *buffer.Reader, sess *backend.Session) *connection {
 	c := &connection{Session: sess, sender: &sender{stream: stream}, reader: reader, reported: map[string]string{}}
 	sess.Warn = c.sendWarning
+	sess.Notify = c.sendNotice
 	return c
 }
 
@@ -230,6 +231,14 @@ func (c *connection) sendWarning(message string) {
 	const severity, code = "WARNING", "01000"
 	c.send(&pgproto3.NoticeResponse{Severity: severity, SeverityUnlocalized: severity, Code: code,
 		Message: c.messageField(message)})
+}
+
+// sendNotice sends a message at once, while its statement is still running.
+func (c *connection) sendNotice(message string) {
+	const severity, code = "NOTICE", "00000"
+	c.send(&pgproto3.NoticeResponse{Severity: severity, SeverityUnlocalized: severity, Code: code,
+		Message: c.messageField(message)})
+	c.flush()
 }
 
 // messageField returns a text that may quote user data as a field of the protocol, which ends at a zero byte.

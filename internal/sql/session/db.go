@@ -147,6 +147,8 @@ type Session struct {
 	// reads a job's view gets one if the job has failed, or if the view omits rows that the job could not
 	// process. It may be nil.
 	Warn func(message string)
+	// Notify receives the progress of a build while a statement waits for it. It may be nil.
+	Notify func(message string)
 	// Kept lists the prepared statements and cursors for the catalog. It may be nil.
 	Kept func() []KeptStatement
 	// Signal cancels the statement of the session with a ProcessID, or terminates that session. It

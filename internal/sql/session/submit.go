@@ -30,6 +30,11 @@ const (
 	syncGrace = 2 * time.Second
 	// maxFutileSyncs is the number of syncs after which a job must have seen a request.
 	maxFutileSyncs = 3
+	// A statement reports its progress at growing intervals, if that has changed.
+	firstNotice = 2 * time.Second
+	lastNotice  = time.Minute
+	// undoTimeout is how long a canceled statement waits for the job to undo it.
+	undoTimeout = 10 * time.Second
 )
 
 func (x *execution) storeOf(job string) *checkpoint.Store {
@@ -90,15 +95,28 @@ func (x *execution) submit(ctx context.Context, job storedJob, e *jobEdit) (clie
 		return change, w.conclude(job)
 	}
 	if !isCertain {
-		newest := func(ctx context.Context) (*pb.Manifest, error) {
-			job, err := x.newestJob(ctx, e.job)
-			return job.manifest, err
+		if ctx.Err() != nil {
+			return change, context.Cause(ctx)
 		}
-		if w.request, err = request.Clients.Submit(ctx, x.storeOf(e.job), newest, e.request); err != nil {
-			return change, x.requestsFailed(ctx, e.job, err)
+		if w.request, err = w.store(ctx, e.request); err != nil {
+			return change, x.requestsFailed(context.WithoutCancel(ctx), e.job, err)
 		}
 	}
-	return change, w.wait(ctx)
+	err = w.wait(ctx)
+	if err != nil && w.request.ID != "" && x.isCanceled(ctx) {
+		err = w.undo(ctx)
+	}
+	return change, err
+}
+
+// isCanceled reports whether the user or a timeout has ended the statement. A build survives the
+// loss of its connection, and the end of the server.
+func (x *execution) isCanceled(ctx context.Context) bool {
+	if e, ok := errors.AsType[*parser.Error](context.Cause(ctx)); ok {
+		return e.State == sqlstate.QueryCanceled
+	}
+	isInServer := x.Signal != nil
+	return ctx.Err() != nil && !isInServer
 }
 
 // editWaiter follows an edit from its request to the end of its build.
@@ -108,6 +126,63 @@ type editWaiter struct {
 	before  storedJob
 	change  clientview.Change // as applied to before
 	request request.Request   // zero if the statement only waits for the build of an equal one
+
+	notified   string        // the last progress that the client has got
+	notifiedAt time.Duration // since the wait began
+}
+
+// store appends a request to the job's log. The write outlives ctx by a while, because the statement
+// could not tell otherwise whether it has anything to undo.
+func (w *editWaiter) store(ctx context.Context, r request.Request) (request.Request, error) {
+	writeCtx, stop := context.WithCancel(context.WithoutCancel(ctx))
+	defer stop()
+	defer context.AfterFunc(ctx, func() {
+		_ = clock.Real().Sleep(writeCtx, undoTimeout) // it fails if the write has ended
+		stop()
+	})()
+	newest := func(ctx context.Context) (*pb.Manifest, error) {
+		job, err := w.newestJob(ctx, w.edit.job)
+		return job.manifest, err
+	}
+	return request.Clients.Submit(writeCtx, w.storeOf(w.edit.job), newest, r)
+}
+
+// undo asks the job to revert the request after ctx has ended, and returns the statement's result.
+// As in Postgres, the statement succeeds if the cancellation comes too late.
+func (w *editWaiter) undo(ctx context.Context) error {
+	cause := context.Cause(ctx)
+	cancel := request.Request{Action: request.Action{Cancel: w.request.ID}, AllowStateLoss: w.request.AllowStateLoss}
+	cancel, err := w.store(ctx, cancel)
+	ctx, stop := context.WithTimeout(context.WithoutCancel(ctx), undoTimeout)
+	defer stop()
+	if err != nil {
+		return w.interrupted(cause, messageOf(w.requestsFailed(ctx, w.edit.job, err)))
+	}
+	undoing := &editWaiter{execution: w.execution, edit: &jobEdit{job: w.edit.job, needsJob: true}, request: cancel}
+	undoing.edit.statements = w.edit.statements
+	_ = undoing.wait(ctx) // the manifest has the outcome
+	job, err := w.newestJob(ctx, w.edit.job)
+	switch {
+	case err != nil || !undoing.isSettled(job):
+		return problem(sqlstate.QueryCanceled, "%s; job %s will undo it, unless it has completed it by then",
+			messageOf(cause), w.edit.job)
+	case w.refusal(job) != nil:
+		return problem(sqlstate.QueryCanceled, "%s; job %s has undone it", messageOf(cause), w.edit.job)
+	case w.progress(job) == "":
+		return w.conclude(job)
+	case undoing.refusal(job) != nil:
+		return w.interrupted(cause, "it cannot be undone: "+undoing.refusal(job).Message)
+	}
+	return w.interrupted(cause, w.progress(job))
+}
+
+// notify tells the client how far its build is, if a notice is due.
+func (w *editWaiter) notify(progress string, waited time.Duration) {
+	isDue := waited-w.notifiedAt >= min(max(firstNotice, waited/4), lastNotice)
+	if w.Notify != nil && isDue && progress != "" && progress != w.notified {
+		w.notified, w.notifiedAt = progress, waited
+		w.Notify(fmt.Sprintf("waiting for job %s: %s", w.edit.job, progress))
+	}
 }
 
 // wait syncs the job, which wakes it and makes it read the request, and watches its manifest meanwhile.
@@ -150,6 +225,9 @@ func (w *editWaiter) wait(ctx context.Context) error {
 			if hasSynced || hasNoRows || clock.Real().Now().Sub(builtAt) >= syncGrace {
 				return w.conclude(job)
 			}
+		}
+		if w.isSettled(job) {
+			w.notify(progress, clock.Real().Now().Sub(began))
 		}
 		switch {
 		case !hasSynced: // keep waiting for it

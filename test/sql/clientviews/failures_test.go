@@ -186,7 +186,7 @@ func TestDroppedViewOfAnotherJob(t *testing.T) {
 	}
 }
 
-func TestCanceledStatementTakesEffect(t *testing.T) {
+func TestCanceledStatementIsNeverApplied(t *testing.T) {
 	s := startShop(t, takesViews)
 	s.stop()
 	statements, _ := session.Parse("test", big)
@@ -196,12 +196,12 @@ func TestCanceledStatementTakesEffect(t *testing.T) {
 	db := session.Open(session.Options{Bucket: bucket})
 	defer db.Close()
 	err := db.ClientSession().Exec(ctx, statements[0], session.CSV(&strings.Builder{}))
-	if err == nil || !strings.Contains(err.Error(), "carries it out all the same") {
+	if err == nil || !strings.Contains(err.Error(), "will undo it") {
 		t.Errorf("got %v", err)
 	}
 	s.start()
-	s.await("the view exists", func() bool { return s.idOf("big") != 0 })
-	s.connect().want("select count(*) from shop.big", "2")
+	s.await("both requests are settled", func() bool { return s.manifest().Instance.LastRequest == 2 })
+	s.connect().hasViews("")
 }
 
 func TestRestoreRepeatsNoRequest(t *testing.T) {

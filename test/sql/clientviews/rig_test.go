@@ -36,6 +36,7 @@ type shop struct {
 	files  int
 	script string // after the tables
 	params map[string]string
+	rate   int    // as in run.Options
 	stop   func() // of the running job
 }
 
@@ -90,7 +91,7 @@ func (s *shop) job() *sabot.Job {
 
 func (s *shop) options(change func(*run.Options)) run.Options {
 	o := run.Options{Store: s.store.Bucket, Checkpoint: time.Hour, Lanes: 1, Partitions: 2, Notice: func(string) {},
-		Log: slog.New(slog.DiscardHandler)}
+		Rate: s.rate, Log: slog.New(slog.DiscardHandler)}
 	if os.Getenv("SABOT_TEST_LOG") != "" {
 		o.Log, o.Notice = slog.Default(), func(text string) { slog.Info(text) }
 	}

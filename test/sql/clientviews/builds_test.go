@@ -1,0 +1,88 @@
+package clientviews
+
+import (
+	"context"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+
+	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/internal/sql/session"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
+)
+
+// startSlowShop starts a job that takes an hour to read its clicks.
+func startSlowShop(t *testing.T) *shop {
+	tier.Integration(t)
+	s := newShop(t, takesViews+ownView)
+	s.rate = 50
+	s.write("clicks", strings.Repeat("{}\n", 180_000)+"{}")
+	s.start()
+	return s
+}
+
+// slowBuild is a statement that waits for the build of the view v over all clicks.
+type slowBuild struct {
+	notice atomic.Pointer[string] // the last one
+	cancel func() error           // returns the result of the statement
+}
+
+func (s *shop) beginSlowBuild() *slowBuild {
+	b, sess := &slowBuild{}, s.db.ClientSession()
+	sess.Notify = func(message string) { b.notice.Store(&message) }
+	ctx, cancel := context.WithCancel(s.Context())
+	done := make(chan error)
+	go func() {
+		done <- sess.Run(ctx, "test", "create or replace materialized view shop.v as select count(*) from clicks",
+			session.CSV(&strings.Builder{}))
+	}()
+	b.cancel = sync.OnceValue(func() error {
+		cancel()
+		return <-done
+	})
+	s.Cleanup(func() { b.cancel() })
+	s.await("the build begins", s.isBuilding)
+	return b
+}
+
+func (s *shop) isBuilding() bool {
+	manifest := s.manifest()
+	return checkpoint.DescribeWait(manifest, checkpoint.RecordOfView(manifest, "v")) != ""
+}
+
+func TestABuildCanBeWatchedAndCanceled(t *testing.T) {
+	s := startSlowShop(t)
+	c := s.connect()
+	c.want("table shop.total", "60")
+	b := s.beginSlowBuild()
+	s.await("a notice arrives", func() bool { return b.notice.Load() != nil })
+	if got := *b.notice.Load(); !strings.Contains(got, "it is building v (") {
+		t.Errorf("got the notice %q", got)
+	}
+	c.do(big) // another edit must not lose the undo
+	if err := b.cancel(); err == nil || !strings.Contains(err.Error(), "undo") {
+		t.Errorf("got %v, want an error that mentions the undo", err)
+	}
+	s.await("the view is gone", func() bool { return s.idOf("v") == 0 })
+	c.hasViews("big total")
+}
+
+func TestAFreshReadWaitsOnlyForItsOwnViews(t *testing.T) {
+	s := startSlowShop(t)
+	c := s.connect()
+	c.do("create materialized view shop.v as select count(*) from orders")
+	b := s.beginSlowBuild()
+	s.order(4, "cy", 40)
+	c.want("table shop.total", "100")
+
+	// The earlier rows of v must not pass for fresh ones, however a statement comes to read them.
+	for _, query := range []string{"table shop.v", "select * from shop.total, shop.v", "select * from shop.total, w"} {
+		s.connect().says("create temporary view w as table shop.v; set statement_timeout = '100ms';"+query, "error 57014")
+	}
+	s.connect().says("begin isolation level repeatable read; table shop.total; table shop.v", "in a new transaction")
+	s.connect().says("set max_staleness = -1; table shop.v", "3", "earlier definition")
+
+	b.cancel()
+	c.want("table shop.v", "4")
+}
