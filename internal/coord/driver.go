@@ -45,6 +45,8 @@ type Options struct {
 	// Containment lets the term end for a new plan if an error concerns only some results. It may
 	// be nil.
 	Containment Containment
+	// ChargedResults is as in Settings.
+	ChargedResults map[string][]string
 	// UntilIdle ends the job once it has caught up with its input and published the due outputs.
 	// That may take any time, as long as the job never goes for StopTimeout without progress.
 	UntilIdle bool
@@ -357,6 +359,7 @@ func (d *Driver) begin(ctx context.Context, body *pb.Manifest, expected objstore
 		Retain:            d.opt.Retain,
 		RetainEvery:       d.opt.RetainEvery,
 		MaxBad:            d.opt.MaxBad,
+		ChargedResults:    d.opt.ChargedResults,
 		Containment:       d.opt.Containment,
 		Inline:            DefaultInlineLimits(),
 		Woken:             d.opt.Woken,

@@ -31,6 +31,8 @@ type Settings struct {
 	// Listed has the first source of each discovery that every round repeats, and ListedOnEdit that of
 	// each other one.
 	Listed, ListedOnEdit []string
+	// ChargedResults is the result of plan.Plan.ChargedResults. It may be nil.
+	ChargedResults map[string][]string
 	// If UntilIdle is not 0, the job drains once it has caught up. The drain fails after this long
 	// without progress.
 	UntilIdle time.Duration
@@ -114,6 +116,8 @@ type Machine struct {
 
 	stoppedEarly      bool // a drain of this short run has ended before round 1 was done
 	endsInTransaction bool // as of the last checkpoint; see the function
+
+	work map[string]float64 // by result: the seconds that it has taken since the last checkpoint
 
 	replan *Replan   // nil unless the job stops only for a new plan
 	editBy time.Time // see editTimeout; zero unless a client has asked for that plan
@@ -287,6 +291,7 @@ func (m *Machine) updateProgress(w *member, p *pb.Progress, now time.Time) {
 	if p.Load != nil {
 		w.progress = proto.CloneOf(p)
 		w.progress.Load = nil
+		m.chargeWork(p.Load, w.observed.at, now)
 		w.observed = w.observed.next(p.Load, m.manifest, w.group, now)
 		m.checkSpeed(w, now)
 	}

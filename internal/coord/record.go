@@ -14,6 +14,8 @@ func (m *Machine) record(body *pb.Manifest, c *commitInFlight, now time.Time) {
 	if !c.applied {
 		return
 	}
+	checkpoint.RecordWork(body, m.work, now.Sub(m.lastCommit))
+	clear(m.work)
 	o := checkpoint.Observed{LagRows: -1, Lag: -1, Busy: -1, Commit: m.commitTook}
 	for _, t := range c.snapshots {
 		o.Slowest = checkpoint.SlowerSnapshot(o.Slowest, t)
@@ -32,6 +34,25 @@ func (m *Machine) record(body *pb.Manifest, c *commitInFlight, now time.Time) {
 	}
 	// Rows arrive during a commit too, so a sample that began after it would overstate their rate.
 	checkpoint.Record(body, m.manifest, o, m.lastCommit.Add(-m.commitTook), now)
+}
+
+// chargeWork divides the time of a worker's operators among their results. since is the time of its
+// previous load, or zero.
+func (m *Machine) chargeWork(load *pb.Load, since, now time.Time) {
+	if since.IsZero() {
+		return
+	}
+	if m.work == nil {
+		m.work = map[string]float64{}
+	}
+	for _, lane := range load.Lanes {
+		for _, o := range lane.Operators {
+			results := m.set.ChargedResults[o.Name]
+			for _, r := range results {
+				m.work[r] += o.Busy * max(0, now.Sub(since).Seconds()) / float64(len(results))
+			}
+		}
+	}
 }
 
 // timesOf returns the durations of a snapshot with the name of its worker, or nil if the report has

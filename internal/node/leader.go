@@ -64,6 +64,7 @@ func (l *leader) newTerm(start startup.Start, tune func(*coord.Options)) term {
 		Outage:      h.activity.watch.Outage,
 		Requests:    h.activity.watch.Calls,
 	}
+	opt.ChargedResults = start.Graph.Plan.ChargedResults()
 	growth := newGrowthWatch(start.Graph.Plan, start.Manifest, h.Notice)
 	opt.Committed = func(manifest *pb.Manifest, snapshots []*pb.SnapshotTimes, at time.Time) {
 		growth.observe(manifest)

@@ -2,6 +2,35 @@ package plan
 
 import "slices"
 
+// ChargedResults returns the results that share the cost of each node, all by the names of their
+// nodes. A view pays for its indexes, but not for the views that it reads.
+func (p *Plan) ChargedResults() map[string][]string {
+	isRowsOfView := map[*Node]bool{}
+	for _, n := range p.Nodes {
+		if n.View != nil {
+			isRowsOfView[n], isRowsOfView[p.RowsOfView(n)] = true, true
+		}
+	}
+	charged := map[string][]string{}
+	for _, n := range p.Nodes {
+		result := n
+		if n.Index != nil {
+			_, result = p.IndexInputs(n)
+		}
+		if !result.IsResult() || result.IsMirrored() {
+			continue
+		}
+		p.WalkUpstream(n, func(x *Node) bool {
+			isOwn := !isRowsOfView[x] || x == n || (n.View != nil && x == p.RowsOfView(n))
+			if isOwn {
+				charged[x.Name] = append(charged[x.Name], result.Name)
+			}
+			return isOwn
+		})
+	}
+	return charged
+}
+
 // ResultNames returns the names by which the user knows the views and sinks, by the names of their
 // nodes. It omits the tables of mirrors.
 func (p *Plan) ResultNames() map[string]string {

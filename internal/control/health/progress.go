@@ -1,6 +1,7 @@
 package health
 
 import (
+	"slices"
 	"time"
 
 	"github.com/sabot-stream/sabot/checkpoint"
@@ -52,6 +53,15 @@ func (p *progress) committed(manifest *pb.Manifest) {
 	}
 }
 
+// feedsOnlyBuilds reports whether no view that serves depends on a source. A captured table that
+// only gains columns for a build has other readers.
+func feedsOnlyBuilds(manifest *pb.Manifest, source string) bool {
+	if !slices.Contains(manifest.GetBuild().GetSources(), source) {
+		return false
+	}
+	return checkpoint.SourceOf(manifest, source).GetChangeLog() == "" || slices.Contains(manifest.Copying, source)
+}
+
 // readUpTo returns the time up to which all input has been read.
 func (p *progress) readUpTo(s coord.Status, now time.Time) time.Time {
 	measured := now
@@ -62,7 +72,7 @@ func (p *progress) readUpTo(s coord.Status, now time.Time) time.Time {
 	}
 	all, splits := measured, map[splitID]time.Time{}
 	for _, x := range s.Splits {
-		if x.Ended {
+		if x.Ended || feedsOnlyBuilds(s.Manifest, x.Source) {
 			continue
 		}
 		id := splitID{x.Source, x.ID}

@@ -38,6 +38,7 @@ type Relation struct {
 	Indexes       []*view.Index     // of the view of a job
 	Watermark     view.Watermark    // likewise
 	Omitted       view.Omitted      // likewise
+	CPUShare      *float64          // as in checkpoint.WorkShares; nil: unknown
 	StateWarnings []string          // as in view.Materialized
 	// Freshness reads the bucket. It is nil unless the relation is the view of a job.
 	Freshness func() (view.Freshness, error)

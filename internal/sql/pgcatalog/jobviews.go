@@ -24,6 +24,10 @@ func (c *Catalog) jobViews() (rows []row, _ error) {
 			"building": nullIfEmpty(r.Building), "definition": nullIfEmpty(r.Query), "late_rows": r.Omitted.Late,
 			"watermark_table": nullIfEmpty(r.Watermark.Source), "watermark_split": nullIfEmpty(r.Watermark.Split)}
 		v["failing_rows"] = r.Omitted.Rows
+		v["bytes"] = *r.Bytes
+		if r.CPUShare != nil {
+			v["cpu_share"] = fmt.Sprintf("%.3f", *r.CPUShare)
+		}
 		v["unbounded_state"] = nullIfEmpty(strings.Join(r.StateWarnings, "\n"))
 		if at := r.Watermark.At; !at.IsZero() {
 			v["watermark"] = at.Format(time.RFC3339Nano)

@@ -57,7 +57,7 @@ type definition struct {
 var sabotViews = row{"oid": 12000, "schema": catalogSchema, "name": "sabot_views", "kind": "v",
 	"columns": "job:25:f name:25:f state:25:f checkpoint:20:f committed_at:1184:f lag:1186:f failed:16:f " +
 		"error:25:f view_state:25:f building:25:f definition:25:f watermark:1184:f watermark_table:25:f " +
-		"watermark_split:25:f late_rows:20:f unbounded_state:25:f failing_rows:20:f"}
+		"watermark_split:25:f late_rows:20:f unbounded_state:25:f failing_rows:20:f bytes:20:f cpu_share:701:f"}
 
 // definitions returns all system tables and views by name. No name is in both schemas.
 var definitions = sync.OnceValue(func() map[string]*definition {

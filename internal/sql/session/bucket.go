@@ -11,6 +11,7 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/sqlstate"
+	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/internal/parser"
@@ -41,7 +42,15 @@ func (x *execution) listJobViews(ctx context.Context) (all []pgcatalog.Relation,
 		if kind := base.KindOf(err); err != nil && kind != base.Invalid && kind != base.Corrupt {
 			return nil, err // a single unreadable job fails only the queries that name it
 		}
+		var shares map[string]float64
+		if len(views) > 0 && x.grants.Covers(job) { // a share also reveals the load of the other views
+			shares = checkpoint.WorkShares(x.jobs.View(job).Manifest())
+		}
 		for _, v := range views {
+			var cpuShare *float64
+			if share, ok := shares[v.Name]; ok {
+				cpuShare = &share
+			}
 			freshness := func() (view.Freshness, error) {
 				f, err := x.freshnessOf(ctx, job)
 				f.Error = x.visibleCause(job, f.Error)
@@ -51,7 +60,7 @@ func (x *execution) listJobViews(ctx context.Context) (all []pgcatalog.Relation,
 				Columns: v.Schema, Query: v.Query, Building: v.Building, Indexes: v.Indexes(), Freshness: freshness,
 				Key: v.UniqueKey(), Comments: v.Comments, Rows: v.Rows, Bytes: &v.Bytes, Modifiers: v.TypeModifiers,
 				Failure: x.visibleCause(job, v.Failure), Watermark: x.visibleWatermark(job, v), Omitted: v.Omitted,
-				StateWarnings: x.visibleStateWarnings(job, v)})
+				StateWarnings: x.visibleStateWarnings(job, v), CPUShare: cpuShare})
 		}
 		all = append(all, x.listMirrored(job)...)
 	}

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/internal/sql/session"
@@ -60,6 +61,11 @@ func TestABuildCanBeWatchedAndCanceled(t *testing.T) {
 	if got := *b.notice.Load(); !strings.Contains(got, "it is building v (") {
 		t.Errorf("got the notice %q", got)
 	}
+	c.want("select name, view_state from sabot_views where bytes > 0 and name = 'total'", "total,serving")
+	s.await("the build has a share of the time, and the other view has no lag", func() bool {
+		time.Sleep(100 * time.Millisecond)
+		return c.try("select count(*) from sabot_views where (name = 'v' and cpu_share > 0) or lag = '0'") == "2"
+	})
 	c.do(big) // another edit must not lose the undo
 	if err := b.cancel(); err == nil || !strings.Contains(err.Error(), "undo") {
 		t.Errorf("got %v, want an error that mentions the undo", err)
