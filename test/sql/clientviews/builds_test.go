@@ -8,9 +8,12 @@ import (
 	"testing"
 	"time"
 
+	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/sql/session"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
+	"github.com/sabot-stream/sabot/view"
 )
 
 // startSlowShop starts a job that takes an hour to read its clicks.
@@ -91,4 +94,55 @@ func TestAFreshReadWaitsOnlyForItsOwnViews(t *testing.T) {
 
 	b.cancel()
 	c.want("table shop.v", "4")
+}
+
+func TestAFollowerSkipsTheCheckpointsAtWhichAViewWasBehind(t *testing.T) {
+	tier.Integration(t)
+	s := newShop(t, `create materialized view a with (history = '1h') as select count(*) from orders;
+		create materialized view b with (history = '1h') as select count(*) from clicks`)
+	s.mustRunOnce()
+	first, err := view.Open(t.Context(), s.store.Bucket, "shop")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer first.Close()
+	f := view.NewFollower(first, []view.Followed{{Name: "a"}, {Name: "b"}}, 100)
+	defer f.Close()
+	// follow reads up to the last manifest after a change, and returns the whole checkpoints.
+	follow := func(change func(*pb.Manifest, *pb.Result)) (whole []uint64, _ error) {
+		newest, err := first.Newest(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		change(newest.Manifest(), checkpoint.RecordOfView(newest.Manifest(), "b"))
+		f.MoveTo(newest)
+		for {
+			if step, err := f.Next(t.Context()); step == nil {
+				return whole, err
+			}
+			if n, ok := f.Whole(); ok {
+				whole = append(whole, n)
+			}
+		}
+	}
+	if _, err := follow(func(*pb.Manifest, *pb.Result) {}); err != nil {
+		t.Fatal(err)
+	}
+	s.order(4, "cy", 40)
+	s.mustRunOnce()
+	behind := &pb.SnapshotRange{First: first.Epoch() + 1, Last: s.manifest().Epoch}
+	if _, err := follow(func(_ *pb.Manifest, b *pb.Result) {
+		b.Awaits = []string{"clicks"}
+		b.Rows = &pb.HeldRows{Stage: &pb.Stage{}, Epoch: first.Epoch()}
+	}); sabot.KindOf(err) != sabot.Retry {
+		t.Fatalf("during the copy: got %v, want an error of kind Retry", err)
+	}
+	s.write("clicks", "{}")
+	s.mustRunOnce()
+	whole, err := follow(func(m *pb.Manifest, b *pb.Result) {
+		checkpoint.ViewLogOf(m, b.Operator).Skipped = []*pb.SnapshotRange{behind}
+	})
+	if err != nil || len(whole) != 1 || whole[0] <= behind.Last {
+		t.Errorf("got the whole checkpoints %v and the error %v, want one after %d", whole, err, behind.Last)
+	}
 }
