@@ -50,6 +50,7 @@ func newConnection(stream net.Conn, reader *buffer.Reader, sess *backend.Session
 	c := &connection{Session: sess, sender: &sender{stream: stream}, reader: reader, reported: map[string]string{}}
 	sess.Warn = c.sendWarning
 	sess.Notify = c.sendNotice
+	sess.IsRemote = true
 	return c
 }
 

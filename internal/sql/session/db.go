@@ -149,6 +149,9 @@ type Session struct {
 	Warn func(message string)
 	// Notify receives the progress of a build while a statement waits for it. It may be nil.
 	Notify func(message string)
+	// IsRemote means that a context may end although the user has canceled nothing, as when a server
+	// shuts down. Only a cause with the SQLSTATE of a cancellation then undoes an edit.
+	IsRemote bool
 	// Kept lists the prepared statements and cursors for the catalog. It may be nil.
 	Kept func() []KeptStatement
 	// Signal cancels the statement of the session with a ProcessID, or terminates that session. It

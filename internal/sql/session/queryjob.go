@@ -46,6 +46,7 @@ func editFromPage(ctx context.Context, session *Session, statements []Statement)
 		"their indexes and their comments are allowed here, and the job needs SET client_views = true"))
 	out := &answerOutput{}
 	session.Warn = func(message string) { out.Warnings = append(out.Warnings, message) }
+	session.IsRemote = true // a build may outlast the request
 	session.DeferEdits(Edits{})
 	defer session.DiscardEdits()
 	for _, st := range statements {

@@ -115,8 +115,7 @@ func (x *execution) isCanceled(ctx context.Context) bool {
 	if e, ok := errors.AsType[*parser.Error](context.Cause(ctx)); ok {
 		return e.State == sqlstate.QueryCanceled
 	}
-	isInServer := x.Signal != nil
-	return ctx.Err() != nil && !isInServer
+	return ctx.Err() != nil && !x.IsRemote
 }
 
 // editWaiter follows an edit from its request to the end of its build.

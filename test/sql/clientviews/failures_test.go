@@ -22,6 +22,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/run"
 	"github.com/sabot-stream/sabot/sqljob"
+	"github.com/sabot-stream/sabot/view"
 )
 
 // deep counts down from the cents of each order, and so fails once an order has more than 35.
@@ -202,6 +203,18 @@ func TestCanceledStatementIsNeverApplied(t *testing.T) {
 	s.start()
 	s.await("both requests are settled", func() bool { return s.manifest().Instance.LastRequest == 2 })
 	s.connect().hasViews("")
+}
+
+func TestAnEditOutlastsTheRequestOfThePage(t *testing.T) {
+	s := newShop(t, takesViews)
+	s.mustRunOnce()
+	ctx, cancel := context.WithCancel(t.Context())
+	_, err := session.QueryJob(ctx, view.Query{Bucket: onPut{s.store.Bucket, cancel}, Job: "shop", Text: big, Edit: true})
+	if err == nil || !strings.Contains(err.Error(), "carries it out all the same") {
+		t.Errorf("got %v", err)
+	}
+	s.mustRunOnce()
+	s.connect().hasViews("big")
 }
 
 func TestRestoreRepeatsNoRequest(t *testing.T) {
