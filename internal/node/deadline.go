@@ -25,9 +25,10 @@ const (
 type deadline struct {
 	began, at    time.Time // at is zero if there is no deadline
 	slowest      atomic.Int64
-	snapshot     atomic.Int64 // elapsed time of the current snapshot
-	overdue      atomic.Bool  // the last checkpoint can wait no longer
-	lag, lagRows atomic.Int64 // when the invocation stopped reading
+	snapshot     atomic.Int64                               // elapsed time of the current snapshot
+	overdue      atomic.Bool                                // the last checkpoint can wait no longer
+	lag, lagRows atomic.Int64                               // when the invocation stopped reading
+	sourceLags   atomic.Pointer[map[string]coord.SourceLag] // likewise
 	journal      *udf.Journal
 }
 
@@ -94,6 +95,7 @@ func (d *deadline) measure(ctx context.Context, driver *coord.Driver) {
 	defer cancel()
 	if st, err := driver.Status(ctx); err == nil {
 		sample, lag := autoscale.SampleOf(st, time.Now())
+		d.sourceLags.Store(new(coord.LagOf(st.Splits)))
 		d.lagRows.Store(sample.Lag)
 		d.lag.Store(int64(max(0, lag)))
 	}

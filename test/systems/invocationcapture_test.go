@@ -88,15 +88,19 @@ func stallingProxy(t *testing.T, database string, limit *atomic.Int64) string {
 func TestTransactionThatOutlastsAnInvocation(t *testing.T) {
 	tier.Integration(t)
 	t.Parallel()
-	db := servertest.StartPostgres(t).Database(t)
+	server := servertest.StartPostgres(t)
+	db, other := server.Database(t), server.Database(t)
 	db.Exec("create table t (id int primary key, note text); insert into t values (0, 'first')")
+	other.Exec("create table u (id serial primary key)")
 	var limit atomic.Int64
-	urls := map[string]string{"slow": stallingProxy(t, db.URL, &limit), "direct": db.URL}
+	urls := map[string]string{"slow": stallingProxy(t, db.URL, &limit), "direct": db.URL, "other": other.URL}
 	job := func() *sabot.Job {
 		return sqljob.Parse("j.sql", `
 			create table t with (connector = 'postgres', url = '${slow}', table = 't', create = true);
 			create table result (primary key (n)) with (connector = 'postgres', url = '${direct}', table = 'result',
 				create = true);
+			create table u with (connector = 'postgres', url = '${other}', table = 'u', create = true);
+			create materialized view v as select count(*) from u;
 			insert into result select count(note) n from t`, urls, all.Connectors()...)
 	}
 	options := run.Options{Store: fault.Shared(mem.New())}
@@ -108,6 +112,7 @@ func TestTransactionThatOutlastsAnInvocation(t *testing.T) {
 	limit.Store(2 << 20)
 	var failure error
 	tier.Wait(t, "an invocation to fail", func() bool {
+		other.Exec("insert into u default values") // progress in another log must not hide the standstill
 		ctx, cancel := context.WithTimeout(t.Context(), 13*time.Second)
 		defer cancel()
 		_, failure = run.Invoke(ctx, job(), options)
