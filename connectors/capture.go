@@ -28,6 +28,9 @@ type Capture struct {
 	ChangesOnly bool   // there is no snapshot, so the job never sees the whole table
 	InsertsOnly bool   // the source is an append-only stream of inserted rows, without Changes
 	HasTimes    bool   // the reader supports CapturedTable.NeedsTimes
+	// CopiesAgain means that the reader takes a new snapshot by itself if the table has been replaced,
+	// or DDL has changed its rows. It fails only if the table no longer has the planned columns and key.
+	CopiesAgain bool
 	// UnenforcedKey means that the table may violate the key of its ChangeSchema. The source deletes a row
 	// before it inserts the next one with that key, so the job stops at an OpInsert of a key that it has.
 	UnenforcedKey bool

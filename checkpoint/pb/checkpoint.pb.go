@@ -301,7 +301,8 @@ const (
 	Rejection_CRASHES             Rejection_Cause = 4 // processes keep dying, which fails the results that are being built
 	Rejection_UNBOUND             Rejection_Cause = 5 // the query of a client view no longer compiles; each start tries it again
 	Rejection_SOURCE              Rejection_Cause = 6 // a source cannot continue; the job can do without it only for client views
-	Rejection_CHANGED_TABLE       Rejection_Cause = 7 // like SOURCE, but a new snapshot of the captured table may be a remedy
+	Rejection_CHANGED_TABLE       Rejection_Cause = 7 // a migration has changed a column or the key of a captured table
+	Rejection_LOST_INPUT          Rejection_Cause = 8 // like SOURCE, but a new snapshot of the captured table may be a remedy
 )
 
 // Enum value maps for Rejection_Cause.
@@ -315,6 +316,7 @@ var (
 		5: "UNBOUND",
 		6: "SOURCE",
 		7: "CHANGED_TABLE",
+		8: "LOST_INPUT",
 	}
 	Rejection_Cause_value = map[string]int32{
 		"OPERATOR":            0,
@@ -325,6 +327,7 @@ var (
 		"UNBOUND":             5,
 		"SOURCE":              6,
 		"CHANGED_TABLE":       7,
+		"LOST_INPUT":          8,
 	}
 )
 
@@ -10947,12 +10950,12 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\x06behind\x18\f \x01(\tR\x06behind\x12\x1c\n" +
 	"\tcompacted\x18\t \x01(\rR\tcompacted\x12\x16\n" +
 	"\x06spills\x187 \x01(\x04R\x06spills\x12\x17\n" +
-	"\x06replan\x18\xe0\x03 \x01(\bR\x06replan\"\xa0\x02\n" +
+	"\x06replan\x18\xe0\x03 \x01(\bR\x06replan\"\xb0\x02\n" +
 	"\tRejection\x12\x1a\n" +
 	"\boperator\x18\x01 \x01(\tR\boperator\x12\x14\n" +
 	"\x05error\x18\x02 \x01(\tR\x05error\x12:\n" +
 	"\x05cause\x18\x03 \x01(\x0e2$.sabot.checkpoint.v1.Rejection.CauseR\x05cause\x12\x16\n" +
-	"\x06column\x18\x04 \x01(\tR\x06column\"\x8c\x01\n" +
+	"\x06column\x18\x04 \x01(\tR\x06column\"\x9c\x01\n" +
 	"\x05Cause\x12\f\n" +
 	"\bOPERATOR\x10\x00\x12\x0f\n" +
 	"\vDESTINATION\x10\x01\x12\x17\n" +
@@ -10962,7 +10965,9 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\aUNBOUND\x10\x05\x12\n" +
 	"\n" +
 	"\x06SOURCE\x10\x06\x12\x11\n" +
-	"\rCHANGED_TABLE\x10\a\"\xab\x03\n" +
+	"\rCHANGED_TABLE\x10\a\x12\x0e\n" +
+	"\n" +
+	"LOST_INPUT\x10\b\"\xab\x03\n" +
 	"\x04Load\x126\n" +
 	"\x06splits\x18\x01 \x03(\v2\x1e.sabot.checkpoint.v1.SplitLoadR\x06splits\x123\n" +
 	"\x05lanes\x18\x02 \x03(\v2\x1d.sabot.checkpoint.v1.LaneLoadR\x05lanes\x12%\n" +

@@ -88,9 +88,7 @@ func TestRedefinedView(t *testing.T) {
 	define("cents as amount")
 	w.refuses("b", follower, run.Options{}, `column "cents" of view a.x has been dropped`)
 	define("100::bigint * cents as cents")
-	w.refuses("b", follower, run.Options{}, `column "cents" of view a.x has changed its type`, "--resnapshot a-x")
-	w.want("b", "total", "30")
-	w.run("b", follower, run.Options{Resnapshot: []string{"a-x"}, AllowStateLoss: true})
+	w.run("b", follower, run.Options{})
 	w.want("b", "total", "300")
 }
 

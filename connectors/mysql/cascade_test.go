@@ -251,7 +251,7 @@ func TestForeignKeyDroppedForAWhile(t *testing.T) {
 		source.expect()
 		mirror.expect()
 		db.Exec("alter table c drop foreign key k", "delete from p", "insert into p values (1)", add)
-		source.stops("lost a foreign key", "--resnapshot c")
+		source.expect()
 		mirror.expect()
 	})
 }

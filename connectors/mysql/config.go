@@ -20,9 +20,8 @@ import (
 type role uint8
 
 const (
-	ordinary role = iota // the job stops
-	queried              // as in connectors.MirroredTable
-	mirrored             // the job is planned again, or the table is copied again
+	queried  role = iota // only the key and the columns in use matter
+	mirrored             // it has a destination, so any change needs a new plan
 )
 
 // config has the options of one table, which come from a Source or a Database.

@@ -32,9 +32,9 @@
 //
 // Table map events carry the names and types of the columns, so no schema history is needed. The
 // position only records the definitions under which the job has read its columns. A statement that
-// may have changed their values stops the job; see ddl.go. A mirrored table (see Database) is
-// copied again instead. That copy waits until the log has been read to its end, so a series of
-// migrations costs one copy.
+// may have changed their values causes a new copy; see ddl.go. That copy waits until the log has
+// been read to its end, so a series of migrations costs one copy. A source with ChangesOnly or
+// InsertsOnly fails instead.
 //
 // The package has no sink.
 package mysql

@@ -3,6 +3,7 @@ package mysql_test
 import (
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"maps"
 	"slices"
@@ -34,6 +35,7 @@ type follower struct {
 	aside   map[string]string // the problems of tables that are not mirrored
 
 	reader connectors.LogReader
+	log    strings.Builder // must not be read while the reader is open
 }
 
 // replica holds the rows of a table, with their values as text.
@@ -138,7 +140,7 @@ func (f *follower) start() {
 		f.plan()
 	}
 	req := connectors.LogRequest{MaxRows: f.maxRows}
-	req.Log = slog.New(slog.NewTextHandler(f.t.Output(), nil))
+	req.Log = slog.New(slog.NewTextHandler(io.MultiWriter(f.t.Output(), &f.log), nil))
 	for _, r := range f.tables {
 		if r.state == nil {
 			r.state = readerstate.New(r.Name, readerstate.Options{})

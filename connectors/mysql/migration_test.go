@@ -25,7 +25,8 @@ var (
 type migration struct {
 	name       string
 	statements string
-	stop       string // a part of the error of an ordinary source; empty if it continues
+	cause      string // why a source copies the table again or fails; empty if it continues
+	replans    bool   // it fails, because the table no longer fits its plan
 	copies     bool   // a mirror truncates its destination
 	only       string // "mysql" or "mariadb"
 }
@@ -52,46 +53,46 @@ var migrations = []migration{
 	{name: "default removed", statements: "alter table t add x int default 7; alter table t alter x drop default",
 		copies: true},
 	{name: "column dropped", statements: "update t set n = 0; alter table t drop n; delete from t where id = 1",
-		stop: `column "n"`},
-	{name: "column replaced", statements: "alter table t drop n; alter table t add n int", stop: "column n",
+		cause: `column "n"`, replans: true},
+	{name: "column replaced", statements: "alter table t drop n; alter table t add n int", cause: "column n",
 		copies: true},
-	{name: "column renamed", statements: "alter table t change n m int", stop: `column "n"`, copies: true},
+	{name: "column renamed", statements: "alter table t change n m int", cause: `column "n"`, replans: true, copies: true},
 	{name: "columns swapped", statements: "alter table t add x int; alter table t change n x int, change x n int",
-		stop: "column n", copies: true},
+		cause: "column n", copies: true},
 	{name: "wider integer", statements: "update t set n = -1; alter table t modify n bigint; " +
-		"update t set n = 1e10 where id = 1", stop: "changed its type"},
+		"update t set n = 1e10 where id = 1", cause: "changed its type", replans: true},
 	{name: "narrowed and widened", statements: "set sql_mode = ''; alter table t modify v varchar(1); " +
-		"alter table t modify v varchar(20)", stop: "column v", copies: true},
+		"alter table t modify v varchar(20)", cause: "column v", copies: true},
 	{name: "nulls replaced", statements: "update t set n = null; set sql_mode = ''; " +
-		"alter table t modify n int not null", stop: "column n", copies: true},
-	{name: "character set", statements: "alter table t convert to character set latin1", stop: `column "v"`,
+		"alter table t modify n int not null", cause: "column n", copies: true},
+	{name: "character set", statements: "alter table t convert to character set latin1", cause: `column "v"`, replans: true,
 		copies: true},
 	{name: "same character set", statements: "alter table t modify v varchar(20) character set utf8mb4"},
 	{name: "double encoding repaired", statements: "update t set v = 'Ã©' where id = 1; " +
 		"alter table t modify v varchar(20) character set latin1; " +
 		"alter table t modify v varchar(20) character set binary; " +
-		"alter table t modify v varchar(20) character set utf8mb4", stop: "t has been altered", copies: true},
-	{name: "key", statements: "update t set n = id; alter table t drop primary key, add primary key (n)", stop: "key",
+		"alter table t modify v varchar(20) character set utf8mb4", cause: "column v", copies: true},
+	{name: "key", statements: "update t set n = id; alter table t drop primary key, add primary key (n)", cause: "key", replans: true,
 		copies: true},
 	{name: "gh-ost", statements: "create table _t_gho like t; insert into _t_gho select id, v, n + 1 from t; " +
-		"rename /* gh-ost */ table t to _t_del, _t_gho to t; drop table _t_del", stop: "has been replaced",
+		"rename /* gh-ost */ table t to _t_del, _t_gho to t; drop table _t_del", cause: "created or renamed",
 		copies: true},
 	{name: "recreated", statements: "create table u like t; drop table t; alter table u rename to t",
-		stop: "has been replaced", copies: true},
+		cause: "created or renamed", copies: true},
 	{name: "partition dropped", statements: "alter table t partition by range (id) (partition a values less than " +
 		"(2), " +
-		"partition b values less than maxvalue); alter table t drop partition a", stop: "has been altered",
+		"partition b values less than maxvalue); alter table t drop partition a", cause: "copying a table",
 		copies: true},
 	{name: "partition exchanged", statements: "create table p like t; " +
 		"alter table p partition by hash (id) partitions 1; " +
-		"alter table p exchange partition p0 with table t; drop table p", stop: "has been replaced", copies: true},
+		"alter table p exchange partition p0 with table t; drop table p", cause: "created or renamed", copies: true},
 	{name: "duplicates ignored", statements: "update t set n = 1; alter ignore table t add unique (n)",
-		stop: "has been altered", copies: true, only: "mariadb"},
+		cause: "copying a table", copies: true, only: "mariadb"},
 	{name: "cascade for a while", statements: "create table p (n int primary key); insert into p select n from t; " +
 		"alter table t add constraint c foreign key (n) references p (n) on delete cascade; delete from p limit 1; " +
-		"alter table t drop foreign key c; drop table p", stop: "cascades", copies: true},
+		"alter table t drop foreign key c; drop table p", cause: "cascades", copies: true},
 	{name: "DDL outside the log", statements: "do sleep(2); set sql_log_bin = 0; alter table t add x int default 7",
-		stop: "sql_log_bin", copies: true},
+		cause: "sql_log_bin", copies: true},
 	{name: "default in the same statement", statements: "alter table t alter x set default 5, add x int",
 		copies: true, only: "mariadb"},
 	{name: "added and modified", statements: "alter table t add x int, modify x int default 5", copies: true,
@@ -99,7 +100,7 @@ var migrations = []migration{
 	{name: "added again", statements: "alter table t add if not exists n int default 5", only: "mariadb"},
 	{name: "through the table's character set", statements: "update t set v = 'ż' where id = 1; set sql_mode = ''; " +
 		"alter table t charset latin1; alter table t modify v varchar(20); " +
-		"alter table t modify v varchar(20), charset utf8mb4", stop: "column v", copies: true},
+		"alter table t modify v varchar(20), charset utf8mb4", cause: "column v", copies: true},
 
 	{name: "XA rolled back", statements: "xa start 'a'; delete from t; xa end 'a'; xa prepare 'a'; xa rollback 'a'"},
 	{name: "XA elsewhere", statements: "create table u (n int); xa start 'a'; insert into u values (1); xa end 'a'; " +
@@ -109,43 +110,43 @@ var migrations = []migration{
 	{name: "XA in one phase", statements: "xa start 'a'; delete from t where id = 1; xa end 'a'; " +
 		"xa commit 'a' one phase"},
 	{name: "XA with a statement", statements: "set binlog_format = statement; xa start 'a'; update t set n = 7; " +
-		"xa end 'a'; xa prepare 'a'; xa commit 'a'", stop: "binlog_format", copies: true},
+		"xa end 'a'; xa prepare 'a'; xa commit 'a'", cause: "binlog_format", copies: true},
 	{name: "statement elsewhere", statements: "create table u (n int primary key, crc char(8)); " +
 		"set binlog_format = statement; replace into u (n, crc) select count(*), conv(bit_xor(crc32(v)), 10, 16) from t; " +
 		"update u set n = 1 where n = 3"},
 	{name: "statement with a trigger", statements: "create table u (n int); " +
 		"create trigger g after insert on u for each row update t set n = 7; " +
-		"set binlog_format = statement; insert into u values (1)", stop: "has triggers", copies: true},
+		"set binlog_format = statement; insert into u values (1)", cause: "has triggers", copies: true},
 	{name: "statement with a dropped trigger", statements: "create table u (n int); " +
 		"create trigger g after insert on u for each row update t set n = 7; " +
-		"set binlog_format = statement; insert into u values (1); drop trigger g", stop: "binlog_format", copies: true},
+		"set binlog_format = statement; insert into u values (1); drop trigger g", cause: "binlog_format", copies: true},
 	{name: "statement that reads a view", statements: "create table u (n int); create view w as select 1 n; " +
-		"set binlog_format = statement; insert into u select n from w", stop: "may be a view", copies: true},
+		"set binlog_format = statement; insert into u select n from w", cause: "may be a view", copies: true},
 	{name: "statement through a view", statements: "create view w as select * from t; " +
-		"set binlog_format = statement; update w set n = 7", stop: "is a view", copies: true},
-	{name: "statement", statements: "set binlog_format = statement; update t set n = 7", stop: "binlog_format",
+		"set binlog_format = statement; update w set n = 7", cause: "is a view", copies: true},
+	{name: "statement", statements: "set binlog_format = statement; update t set n = 7", cause: "binlog_format",
 		copies: true},
 	{name: "statement of the system", statements: "set binlog_format = statement; " +
 		"delete from mysql.time_zone_name where name = 'none'"},
-	{name: "minimal image", statements: "set binlog_row_image = minimal; update t set n = 7", stop: "binlog_row_image",
+	{name: "minimal image", statements: "set binlog_row_image = minimal; update t set n = 7", cause: "binlog_row_image",
 		copies: true},
 	{name: "minimal delete", statements: "set binlog_row_image = minimal; delete from t where id = 1"},
 	{name: "minimal metadata", statements: "set global binlog_row_metadata = minimal; update t set n = 7; " +
-		"set global binlog_row_metadata = full", stop: "binlog_row_metadata", copies: true},
+		"set global binlog_row_metadata = full", cause: "binlog_row_metadata", copies: true},
 	{name: "partial JSON", statements: "alter table t add j json; " +
 		"update t set j = json_object('a', repeat('x', 99), 'b', 1); " +
 		"set binlog_row_value_options = partial_json; update t set j = json_set(j, '$.b', 2), n = 7; " +
 		"update t set j = null",
-		stop: "binlog_row_value_options", copies: true, only: "mysql"},
+		cause: "binlog_row_value_options", copies: true, only: "mysql"},
 	{name: "undecodable rows elsewhere", statements: "create table u (c text compressed); insert into u values ('x')",
 		only: "mariadb"},
 	{name: "savepoint", statements: "begin; update t set n = 7; savepoint s; delete from t; rollback to s; commit"},
 	{name: "logged rollback", statements: "create table u (n int) engine = MyISAM; begin; update t set n = 7; " +
 		"savepoint s; delete from t; " +
-		"insert into u values (1); rollback to s; commit", stop: "rolled them back", copies: true, only: "mariadb"},
+		"insert into u values (1); rollback to s; commit", cause: "rolled them back", copies: true, only: "mariadb"},
 }
 
-// An ordinary source follows a migration, or stops with its cause. A mirror ends up equal to its
+// A source follows a migration, unless that needs another plan. A mirror ends up equal to its
 // table, and copies it only if it must.
 func TestMigrations(t *testing.T) {
 	onBothKinds(t, func(t *testing.T, kind *mysqltest.Shared) {
@@ -163,10 +164,14 @@ func TestMigrations(t *testing.T) {
 				db.Exec(strings.Split(m.statements, "; ")...)
 				db.Close() // with its settings
 				db.Exec("update t set v = 'later' where id = 3")
-				if m.stop == "" {
-					source.expect()
+				if m.replans {
+					source.stops(m.cause, "--resnapshot t")
 				} else {
-					source.stops(m.stop, "--resnapshot t")
+					source.expect()
+					log := source.log.String()
+					if !strings.Contains(log, m.cause) || strings.Contains(log, "again") != (m.cause != "") {
+						t.Errorf("the source has logged %q, want the cause %q", log, m.cause)
+					}
 				}
 				mirror.expect()
 				if n := mirror.table("t").truncations; (n > 0) != m.copies || n > 1 || mirror.replans > 0 {
@@ -188,7 +193,7 @@ func TestXAPreparedBeforeTheStart(t *testing.T) {
 		source.expect()
 		mirror.expect()
 		other.Exec("xa commit 'early'")
-		source.stops("XA")
+		source.expect()
 		mirror.expect()
 	})
 }

@@ -116,6 +116,7 @@ func (s tableSource) Capabilities() connectors.SourceCapabilities {
 		ChangesOnly: s.changesOnly,
 		InsertsOnly: s.insertsOnly,
 		HasTimes:    true,
+		CopiesAgain: s.keepsTable(),
 		Copying:     isCopying,
 
 		TraceColumns: s.traceColumns,

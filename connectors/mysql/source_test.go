@@ -290,8 +290,8 @@ func TestPurgedLog(t *testing.T) {
 	})
 }
 
-// A table that joins later is copied while the others advance. One that has missed changes is not
-// continued.
+// A table that joins later is copied while the others advance. One that has missed changes is
+// copied again.
 func TestTablesJoinAndLeave(t *testing.T) {
 	onBoth(t, func(t *testing.T, db *session) {
 		db.Exec("create table a (id int primary key)", "create table b like a",
@@ -314,7 +314,7 @@ func TestTablesJoinAndLeave(t *testing.T) {
 		db.Exec("delete from b where id = 1")
 		f.expect()
 		f.tables = append(f.tables, b)
-		f.stops("has read on without this table", "--resnapshot b")
+		f.expect()
 	})
 }
 

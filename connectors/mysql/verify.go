@@ -149,7 +149,7 @@ func (f *feed) abandon(t *table, kind connectors.ChangeKind, why string) error {
 	switch {
 	case !t.follows(), t.acceptsLosses():
 		return nil
-	case t.role != ordinary, t.keepsTable() && t.at.Phase != complete: // no result has claimed to be whole yet
+	case t.keepsTable():
 		f.copyAgain(t, why)
 		return nil
 	case kind == connectors.Incomplete:

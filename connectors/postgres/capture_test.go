@@ -105,57 +105,57 @@ func (s *shop) stops(words ...string) {
 	}
 }
 
-// A migration while the job is down is followed, or stops the job by name until a resnapshot.
+// A migration while the job is down is followed, unless it drops a column in use.
 func TestMigrations(t *testing.T) {
 	const all = "'insert, update, delete, truncate'"
 	const nestedEnum = accounts + "create type bank as enum ('a', 'b'); create type branch as (b bank); " +
 		"alter table accounts add v branch default row('b');"
 	common := []string{"truncate", "harmless", "column replaced", "column widened", "key changed", "table swapped",
 		"deletes unpublished", "enum renamed", "partition attached"}
-	for name, c := range map[string]struct{ setup, migration, stop string }{
-		"truncate":         {accounts, "truncate accounts; insert into accounts values (4, 'c', 5)", ""},
-		"harmless":         {accounts, "alter table accounts alter bank type varchar, alter cents set not null; create table other ()", ""},
-		"renamed and back": {accounts, "alter table accounts rename to x; delete from x where id = 2; alter table x rename to accounts", ""},
+	for name, c := range map[string]struct{ setup, migration string }{
+		"truncate":         {accounts, "truncate accounts; insert into accounts values (4, 'c', 5)"},
+		"harmless":         {accounts, "alter table accounts alter bank type varchar, alter cents set not null; create table other ()"},
+		"renamed and back": {accounts, "alter table accounts rename to x; delete from x where id = 2; alter table x rename to accounts"},
 		"column renamed and back": {accounts,
-			"alter table accounts rename cents to x; update accounts set x = 1; alter table accounts rename x to cents", "column cents"},
-		"column replaced":  {accounts, "alter table accounts drop cents, add cents int default 7", `column "cents"`},
-		"column rewritten": {accounts, "alter table accounts alter cents type int using cents * 2", "column cents"},
+			"alter table accounts rename cents to x; update accounts set x = 1; alter table accounts rename x to cents"},
+		"column replaced":  {accounts, "alter table accounts drop cents, add cents int default 7"},
+		"column rewritten": {accounts, "alter table accounts alter cents type int using cents * 2"},
 		"column widened": {accounts, "alter table accounts alter cents type bigint; alter table result alter cents type bigint; " +
-			"update accounts set cents = 5000000000; delete from accounts where id = 3", `column "cents"`},
-		"key changed": {accounts, "alter table accounts drop constraint accounts_pkey, add primary key (id, bank)", "key"},
+			"update accounts set cents = 5000000000; delete from accounts where id = 3"},
+		"key changed": {accounts, "alter table accounts drop constraint accounts_pkey, add primary key (id, bank)"},
 		"table swapped": {accounts, "create table x (like accounts including all); insert into x values (9, 'z', 9); " +
-			"drop table accounts; alter table x rename to accounts", "has been replaced"},
+			"drop table accounts; alter table x rename to accounts"},
 		"deletes unpublished": {accounts, "alter publication sabot_accounts set (publish = 'insert'); delete from accounts; " +
-			"alter publication sabot_accounts set (publish = " + all + ")", "publication sabot_accounts"},
+			"alter publication sabot_accounts set (publish = " + all + ")"},
 		"table unpublished": {accounts, "alter publication sabot_accounts drop table accounts; delete from accounts where id = 3; " +
-			"alter publication sabot_accounts add table accounts", "publication sabot_accounts"},
+			"alter publication sabot_accounts add table accounts"},
 		"enum renamed": {"create type bank as enum ('a', 'b');" + strings.Replace(accounts, "bank text", "bank bank", 1),
-			"alter type bank rename value 'b' to 'c'", "column bank"},
+			"alter type bank rename value 'b' to 'c'"},
 		"enum label added and renamed": {"create type bank as enum ('a', 'b');" + strings.Replace(accounts, "bank text", "bank bank", 1),
-			"alter type bank add value 'c'; commit; update accounts set bank = 'c'; alter type bank rename value 'c' to 'd'", "column bank"},
+			"alter type bank add value 'c'; commit; update accounts set bank = 'c'; alter type bank rename value 'c' to 'd'"},
 		"enum label added": {"create type bank as enum ('a', 'b');" + strings.Replace(accounts, "bank text", "bank bank", 1),
-			"alter type bank add value 'c' before 'b'; commit; update accounts set bank = 'c' where id = 2", ""},
-		"nested enum renamed":     {nestedEnum, "alter type bank rename value 'b' to 'c'", "column v"},
-		"nested enum label added": {nestedEnum, "alter type bank add value 'c'; commit; update accounts set v = row('c')", ""},
-		"enum array":              {enumArray, `update accounts set bank = '{"a b",null,c}' where id = 2`, ""},
+			"alter type bank add value 'c' before 'b'; commit; update accounts set bank = 'c' where id = 2"},
+		"nested enum renamed":     {nestedEnum, "alter type bank rename value 'b' to 'c'"},
+		"nested enum label added": {nestedEnum, "alter type bank add value 'c'; commit; update accounts set v = row('c')"},
+		"enum array":              {enumArray, `update accounts set bank = '{"a b",null,c}' where id = 2`},
 		"enum array of two dimensions": {strings.Replace(enumArray, "[]", "[][]", 1),
-			`update accounts set bank = '{{"a b",null},{c,c}}' where id = 2`, ""},
+			`update accounts set bank = '{{"a b",null},{c,c}}' where id = 2`},
 		"enum array label added and renamed": {enumArray,
-			"alter type bank add value 'x'; commit; update accounts set bank = '{x}'; alter type bank rename value 'x' to 'y'", "column bank"},
+			"alter type bank add value 'x'; commit; update accounts set bank = '{x}'; alter type bank rename value 'x' to 'y'"},
 		"key dropped for a while": {accounts + "alter table accounts replica identity full",
 			"alter table accounts drop constraint accounts_pkey; insert into accounts values (2, 'x'); " +
-				"delete from accounts where bank = 'x'; alter table accounts add primary key (id)", "key"},
+				"delete from accounts where bank = 'x'; alter table accounts add primary key (id)"},
 		"new partition truncated": {partitioned,
-			"create table x partition of accounts default; insert into accounts values (30, 'c', 1); commit; truncate x", ""},
+			"create table x partition of accounts default; insert into accounts values (30, 'c', 1); commit; truncate x"},
 		"new partition truncated at once": {partitioned,
-			"create table x partition of accounts default; insert into accounts values (30, 'c', 1); truncate x", ""},
-		"partition created": {partitioned, "create table x partition of accounts default; insert into accounts values (30, 'c', 1)", ""},
+			"create table x partition of accounts default; insert into accounts values (30, 'c', 1); truncate x"},
+		"partition created": {partitioned, "create table x partition of accounts default; insert into accounts values (30, 'c', 1)"},
 		"partition attached": {partitioned, "create table x (like accounts including all); insert into x values (30, 'c', 1); " +
-			"alter table accounts attach partition x default", ""},
-		"partition dropped":   {partitioned, "drop table high", ""},
-		"partition truncated": {partitioned, "truncate high", ""},
+			"alter table accounts attach partition x default"},
+		"partition dropped":   {partitioned, "drop table high"},
+		"partition truncated": {partitioned, "truncate high"},
 		"partition came and went": {partitioned,
-			"create table x partition of accounts default; insert into accounts values (30, 'c', 1); drop table x", ""},
+			"create table x partition of accounts default; insert into accounts values (30, 'c', 1); drop table x"},
 	} {
 		for job, query := range map[string]string{"copy": "table accounts", "sum": totalsQuery} {
 			if job == "sum" && strings.Contains(c.setup, "[][]") { // the column is opaque, so it cannot be grouped
@@ -175,8 +175,8 @@ func TestMigrations(t *testing.T) {
 				}
 				s.expect(query)
 				s.Exec("create table before as table result", c.migration, "update accounts set cents = cents + 1 where id = 1")
-				if c.stop != "" {
-					s.stops(c.stop, "--resnapshot accounts")
+				if name == "column replaced" {
+					s.stops(`column "cents"`, "--resnapshot accounts")
 					s.same("table result", "table before")
 					s.expect(query, "accounts")
 					s.Exec("delete from accounts where id = 1")

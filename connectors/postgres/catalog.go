@@ -23,9 +23,10 @@ import (
 // undone while the job was down.
 //
 // Event triggers could report DDL instead, but they need a superuser and objects in the user's
-// database. The price of comparing is that some harmless changes stop a job too.
+// database. The price of comparing is that some harmless changes cause a copy too.
 type definition struct {
-	OID uint32 `json:"oid"`
+	OID    uint32 `json:"oid"`
+	Schema string `json:"schema,omitempty"`
 	storage
 	Key         []string       `json:"key,omitempty"`
 	Constraints []uint32       `json:"constraints,omitempty"` // on the key, for the replica identity full

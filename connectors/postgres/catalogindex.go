@@ -64,7 +64,7 @@ func (x *catalogIndex) catalog(oid uint32, publication string) *catalog {
 		return nil
 	}
 	c := &catalog{
-		definition:      definition{OID: oid, storage: r.storage},
+		definition:      definition{OID: oid, Schema: r.Schema, storage: r.storage},
 		table:           &table{oid: oid, tableName: tableName{r.Schema, r.Name}, replica: r.Replica},
 		Collations:      map[string]*serverCollation{"": x.defaultCollation},
 		Server:          x.Server,

@@ -95,7 +95,7 @@ func (s *logStream) describe(ctx context.Context, r relation) error {
 	}
 	// A commit is logged before it is visible, so a difference may be news even to a later
 	// verification.
-	surprised := func(t *capture) bool { return t.source.mirror != nil && t.differs(r) != "" }
+	surprised := func(t *capture) bool { return t.source.mirrors() && t.differs(r) != "" }
 	if len(tables) > 0 && !s.skipping && (s.lsn >= s.verified || slices.ContainsFunc(tables, surprised)) {
 		if err := s.verifyRelation(ctx, r.id); err != nil {
 			return err
@@ -125,6 +125,9 @@ func (s *logStream) verifyRelation(ctx context.Context, oid uint32) (err error) 
 	return s.verify(ctx, s.queries, s.following[oid])
 }
 
+// acceptsLosses reports whether a table that cannot be copied again is being resynchronized.
+func (t *capture) acceptsLosses() bool { return t.at.Resync && !t.source.mirrors() }
+
 // differs describes how the table as of a change differs from its definition, or returns "". The
 // catalog cannot show this if the DDL has been undone since.
 func (t *capture) differs(r relation) string {
@@ -139,13 +142,13 @@ func (t *capture) differs(r relation) string {
 		case i < 0 && lineage != nil: // it was added later
 		case i < 0:
 			return fmt.Sprintf("the log lacks column %s of table %s", c.Name, t.source.Table)
-		case (!t.at.Resync || lineage != nil) && !c.decodes(r.types[i]):
+		case !t.acceptsLosses() && !c.decodes(r.types[i]):
 			return fmt.Sprintf("the log has a different type for column %s of table %s", c.Name, t.source.Table)
 		}
 	}
 	key := t.at.Table.Key
 	// Under a wider key, the table may have had several rows for one of ours. A resynchronization accepts that.
-	isWider := !containsAll(key, r.identity) && (!t.at.Resync || lineage != nil)
+	isWider := !containsAll(key, r.identity) && !t.acceptsLosses()
 	identityIsKey := len(key) > 0 && containsAll(r.identity, key) && !isWider
 	fullForAWhile := lineage != nil && r.full && len(key) > 0 && t.at.Table.Constraints == nil // perhaps without a key
 	if fullForAWhile || (!t.source.InsertsOnly && !r.full && !identityIsKey) {
@@ -165,7 +168,7 @@ func (s *logStream) rowChanged(ctx context.Context, kind byte) error {
 		return nil
 	}
 	for _, t := range s.following[leaf] {
-		if t.source.mirror != nil {
+		if t.source.mirrors() {
 			return s.resnapshot(ctx, t, "it was a partition for a while")
 		}
 	}
@@ -198,7 +201,7 @@ func (s *logStream) checkPartition(ctx context.Context, t *capture, oid uint32) 
 		}
 	}
 	switch p := t.at.Table.partition(oid); {
-	case !t.source.mirrors() && t.at.Resync: // the user has accepted the loss
+	case t.acceptsLosses():
 	case t.at.Repair.covers(oid) && !t.at.Repair.IsWide:
 		return s.widenRepair(ctx, t)
 	case t.at.Repair.covers(oid): // its rows are read again after this change
@@ -218,10 +221,9 @@ func (s *logStream) appendChange(ctx context.Context, t *capture, kind byte) err
 	switch {
 	case (c.hasOld && len(c.old.kinds) != len(t.layout)) || (c.hasNew && len(c.new.kinds) != len(t.layout)):
 		return errMessage
-	case t.mismatch != "" && (t.at.Refresh || t.source.mirror != nil):
-		// In a refresh, the change may be older than one of the added columns.
+	case t.mismatch != "" && t.source.mirrors():
 		return s.resnapshot(ctx, t, t.mismatch)
-	case t.mismatch != "" && (t.source.mirrors() || !t.at.Resync):
+	case t.mismatch != "" && !t.acceptsLosses():
 		return t.altered("%s", t.mismatch)
 	case t.mismatch != "" && c.hasNew: // no snapshot will replace the change, so it is kept as a dead letter
 		s.reject(t, &c.new, "", t.mismatch, correctRow)
@@ -268,7 +270,7 @@ func (s *logStream) checkLabels(ctx context.Context, t *capture, row *tuple) err
 			return column == nil || column.hasLabels(row.values[at])
 		}
 		// A resnapshot has accepted the labels that were renamed before it. Their rows become dead letters.
-		accepted := t.at.Resync && s.lsn < s.verified && t.source.mirror == nil
+		accepted := t.acceptsLosses() && s.lsn < s.verified
 		if row.kinds[at] != textValue || accepted || hadLabels() {
 			continue
 		}
@@ -276,10 +278,10 @@ func (s *logStream) checkLabels(ctx context.Context, t *capture, row *tuple) err
 			return err
 		}
 		why := fmt.Sprintf("a label of the enum in column %s was renamed", t.layout[at])
-		switch column := t.at.Table.column(t.layout[at]); {
+		switch {
 		case hadLabels():
 			// The verification has found them.
-		case t.source.mirror != nil, t.source.mirrors() && column.hasLabels(row.values[at]):
+		case t.source.mirrors():
 			return s.resnapshot(ctx, t, why)
 		default:
 			return t.altered("%s", why)

@@ -23,6 +23,7 @@
 //	                                                                  copier.go
 //	stream the log, and deliver chunks that end between transactions  stream.go, changes.go
 //	compare the catalog with the position, because the log has no DDL verify.go
+//	copy a table again if a migration may have changed its rows       migration.go
 //
 // If a copy delays tables that are already complete, it ends its session every few seconds to let
 // those tables advance.
@@ -36,11 +37,10 @@
 //
 // # Database
 //
-// The tables of a Database are Sources in the same feed. Where another Source stops the job, they
-// ask for a new plan, or are copied again:
+// The tables of a Database are Sources in the same feed. They ask for a new plan when their
+// listing changes:
 //
 //	list the tables, and say why one cannot be read                   mirror.go
-//	decide how to handle a catalog change                             migration.go
 //	add tables to the publication, and remove them                    members.go
 //	remove a table in the very migration that drops its key           guard.go
 //	number the rows of a table without a key                          tracking.go

@@ -51,7 +51,7 @@ func (s Source) diagnose(ctx context.Context, db *pgx.Conn, req connectors.Descr
 	var active bool
 	err := db.QueryRow(ctx, "select exists (select from pg_replication_slots where slot_name = $1 and active)",
 		f.slot).Scan(&active)
-	if err == nil && t.at.Table != nil && s.mirror == nil {
+	if err == nil && t.at.Table != nil && !s.mirrors() {
 		err = t.compare(t.at.Table, c)
 	}
 	if err == nil && !active && unreachable == nil {
@@ -107,7 +107,7 @@ func openSample(ctx context.Context, req connectors.OpenRequest, table connector
 	}
 	t := f.tables[0]
 	c, err := t.source.readCatalog(ctx, db, req.Source)
-	if err == nil && committed.follows() && committed.Table != nil && t.source.mirror == nil {
+	if err == nil && committed.follows() && committed.Table != nil && !t.source.mirrors() {
 		err = t.compare(committed.Table, c)
 	}
 	if err == nil && c.ForeignCode != "" {

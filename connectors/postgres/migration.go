@@ -12,14 +12,15 @@ import (
 	"github.com/sabot-stream/sabot/connectors/internal/plancheck"
 )
 
-// The table of a mirror follows migrations. Its reader makes three comparisons:
+// A reader follows migrations by three comparisons:
 //
-//	the catalog with the plan      if they differ, the job needs a new plan     checkListing
+//	the catalog with the plan      if they differ, the job needs a new plan     checkListing, checkQueried
 //	the catalog with the position  if DDL may have changed rows, it copies      unloggedChange
-//	the log with the position      if a column is in doubt, it copies           lineage.explains
+//	the log with the position      if a column is in doubt, it copies           differs
 //
 // The table is copied unless the catalog proves that its rows are unchanged. Some harmless
-// sequences therefore cause a copy, such as ADD COLUMN and VACUUM FULL while the job is down.
+// sequences therefore cause a copy, such as ADD COLUMN and VACUUM FULL while the job is down. A
+// source with ChangesOnly or InsertsOnly cannot copy its table again, and fails instead.
 
 // lineage lists the columns that a table has had since it was copied. The log names its columns,
 // but does not number them, and may be older than the catalog.
@@ -153,10 +154,15 @@ func (t *capture) checkQueried(c *catalog, incarnation, user string) error {
 		}
 	}
 	if was := t.at.Table; was != nil {
-		err := t.compare(was, c)
-		if change, ok := errors.AsType[*connectors.ChangeError](err); ok && change.Kind.ConcernsColumn() {
+		if c.OID != was.OID && c.Schema != was.Schema { // a namesake on the search path is no successor
+			return t.replaced(was, c)
+		}
+		if err := t.compareColumns(was, c); err != nil {
 			return err
 		}
+	}
+	if t.source.mirror == nil { // no listing has to agree with the reader
+		return t.checkPlan(c, user)
 	}
 	if problem := t.source.problem(c, user); problem != "" {
 		return invalid("source %q: %s", t.Name, problem)
@@ -164,17 +170,17 @@ func (t *capture) checkQueried(c *catalog, incarnation, user string) error {
 	return t.checkPlan(c, user)
 }
 
-// unloggedChange describes how DDL may have changed the rows of a mirrored table without the log,
+// unloggedChange describes how DDL may have changed the rows of a table without the log,
 // or returns "".
 func (t *capture) unloggedChange(was *definition, c *catalog) string {
 	switch {
-	case was.Lineage == nil:
+	case was.Lineage == nil && t.source.mirror != nil:
 		return "it was not part of a mirror before"
 	case c.OID != was.OID:
 		return "it has been replaced"
 	case c.leftPublication(was):
 		return "it was outside publication " + t.source.publication() + " for a while"
-	case c.keyChanged(was), was.Constraints == nil && c.Constraints != nil:
+	case c.keyChanged(was), was.Lineage != nil && was.Constraints == nil && c.Constraints != nil:
 		// The replica identity full, which the guard may have set, hides a time without a key.
 		return "its key or replica identity has changed"
 	}
@@ -184,16 +190,19 @@ func (t *capture) unloggedChange(was *definition, c *catalog) string {
 		if now == nil && t.numbered != nil {
 			return fmt.Sprintf("it has no key, and has lost column %s, by which its rows were identified", old.Name)
 		}
-		if now != nil && !slices.Contains(used, now.Name) && !t.source.mirror.Queried {
+		if now != nil && !slices.Contains(used, now.Name) && t.source.takesUpserts() {
 			return fmt.Sprintf("column %s has been excluded", now.Name)
 		}
 	}
 	for _, name := range used {
 		now := c.column(name)
+		if now == nil { // checkPlan reports it
+			continue
+		}
 		var why string
 		if old := was.columnNumbered(now.Number); old != nil {
 			why = cmp.Or(redefinition(old, now), c.changedValues(was, old, now))
-		} else {
+		} else if was.Lineage != nil {
 			why = c.whyNotNull(was, now)
 		}
 		if why != "" {

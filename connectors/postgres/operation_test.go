@@ -258,7 +258,17 @@ func TestSourceColumnRenamed(t *testing.T) {
 	}
 	s.expect("select id, cents from accounts")
 	s.Exec("alter table accounts rename cents to amount", "insert into accounts values (4, 'c', 5)")
-	s.checkChange(s.run(), connectors.Renamed, `"amount"`, "use the new name in the job", "--resnapshot accounts")
+	s.stops("has been renamed", `"amount"`, "use the new name in the job", "--resnapshot accounts")
 	name = "amount"
 	s.expect("select id, amount from accounts", "accounts")
+}
+
+// A table that hides the captured one on the search path does not replace its rows.
+func TestNamesakeIsNotFollowed(t *testing.T) {
+	t.Parallel()
+	s := newShop(t, accounts)
+	s.expect("table accounts")
+	s.Exec("create schema postgres; create table postgres.accounts (like public.accounts including all)")
+	s.stops("accounts")
+	s.same("table public.result", "table public.accounts")
 }

@@ -58,6 +58,7 @@ func (s Source) Capabilities() connectors.SourceCapabilities {
 	name, address := s.database().names()
 	capture := &connectors.Capture{Log: address + " " + s.Slot, ChangesOnly: s.ChangesOnly, InsertsOnly: s.InsertsOnly}
 	capture.Copying, capture.HasTimes = isCopying, true
+	capture.CopiesAgain = s.mirrors()
 	if s.mirror == nil {
 		capture.Refresh = s.refresh
 	} else {

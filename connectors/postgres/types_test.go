@@ -171,17 +171,17 @@ func TestDefaultCollation(t *testing.T) {
 	}
 }
 
-// The log does not show that an order has changed, so the job must stop until a resnapshot.
+// The log does not show that an order has changed, so the job must read the table again.
 func TestChangedOrder(t *testing.T) {
 	// The server renumbers all labels when it runs out of fractions between two of them.
 	renumber := "alter type tier add value 'x0' before 'a';"
 	for i := range 30 {
 		renumber += fmt.Sprintf("alter type tier add value 'x%d' before 'x%d';", i+1, i)
 	}
-	for name, c := range map[string]struct{ column, migration, stop string }{
-		"label added": {"tier", "alter type tier add value 'z' before 'B'; commit; insert into accounts values (3, 'z')", ""},
-		"renumbered":  {"tier", renumber, "enum"},
-		"collation":   {"text", `alter table accounts alter v type text collate "en-US-x-icu"`, "collation"},
+	for name, c := range map[string]struct{ column, migration string }{
+		"label added": {"tier", "alter type tier add value 'z' before 'B'; commit; insert into accounts values (3, 'z')"},
+		"renumbered":  {"tier", renumber},
+		"collation":   {"text", `alter table accounts alter v type text collate "en-US-x-icu"`},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -193,10 +193,6 @@ func TestChangedOrder(t *testing.T) {
 			const query = "select k, min(v) from accounts group by k"
 			s.expect(query)
 			s.Exec(c.migration)
-			if c.stop != "" {
-				s.stops(c.stop, "--resnapshot accounts")
-				s.expect(query, "accounts")
-			}
 			s.expect(query)
 			// An edit binds the job to the current types, and must keep its state.
 			unedited := s.build
@@ -244,7 +240,7 @@ func TestGeneratedColumns(t *testing.T) {
 				"update accounts set id = 4 where id = 1", "delete from accounts where id = 2")
 			s.expect(query)
 			s.Exec("alter table accounts alter gross drop expression")
-			s.stops("generated column gross", "--resnapshot accounts")
+			s.expect(query)
 		})
 	}
 }

@@ -61,7 +61,7 @@ func (f *feed) checkPlans(ctx context.Context, db *pgx.Conn, tables []*capture) 
 			return nil, t.replan("is gone, or cannot be read")
 		case catalogs[i] == nil:
 			return nil, fmt.Errorf("source %q: %w", t.Name, t.source.errNoTable(cmp.Or(t.Declared, t.Name), user))
-		case t.source.mirror != nil && t.source.mirror.Queried:
+		case t.source.mirrors() && !t.source.takesUpserts():
 			if err := t.checkQueried(catalogs[i], f.incarnation, user); err != nil {
 				return nil, err
 			}
@@ -81,7 +81,7 @@ func (f *feed) verify(ctx context.Context, db *pgx.Conn, tables []*capture) erro
 	for i, t := range tables {
 		c, was, why := catalogs[i], t.at.Table, ""
 		switch {
-		case t.source.mirror == nil:
+		case !t.source.mirrors():
 			if err := t.checkUnchanged(c, user, f.slot); err != nil {
 				return err
 			}
@@ -148,7 +148,7 @@ func (t *capture) record(c *catalog) *definition {
 	return &d
 }
 
-// checkUnchanged returns an error if a source outside a mirror cannot continue with a catalog.
+// checkUnchanged returns an error if a source without snapshots cannot continue with a catalog.
 func (t *capture) checkUnchanged(c *catalog, user, slot string) error {
 	if was := t.at.Table; was != nil {
 		if err := t.compare(was, c); err != nil {
@@ -177,6 +177,29 @@ func (t *capture) checkUnchanged(c *catalog, user, slot string) error {
 
 // compare returns an error if DDL has changed rows without the log, or has kept changes out of it.
 func (t *capture) compare(was *definition, c *catalog) error {
+	if c.OID != was.OID {
+		return t.replaced(was, c)
+	}
+	if err := t.compareColumns(was, c); err != nil {
+		return err
+	}
+	if c.leftPublication(was) {
+		return t.incomplete("publication %s was altered or dropped", t.source.publication())
+	}
+	if why := t.unloggedChange(was, c); why != "" {
+		return t.altered("%s", why)
+	}
+	return nil
+}
+
+func (t *capture) replaced(was *definition, c *catalog) error {
+	return t.changed(connectors.Replaced, "table "+t.source.Table, "it was %s, and is %s", objectID(was.OID),
+		objectID(c.OID))
+}
+
+// compareColumns returns an error if a column in use has been dropped, renamed or retyped. If the
+// table has been replaced, it matches the columns by name.
+func (t *capture) compareColumns(was *definition, c *catalog) error {
 	// The position has a record of its own, which also covers the time since the job started.
 	var used []arrow.Field
 	names := was.withInputs(t.columns, was.Key)
@@ -185,28 +208,25 @@ func (t *capture) compare(was *definition, c *catalog) error {
 	}
 	recorded := was.objectIDs("", t.source.Table).identity(connectors.Identity{})
 	found := c.objectIDs("", t.source.Table).identity(recorded)
-	if err := compareIdentities(recorded, found, arrow.NewSchema(used, nil)); err != nil {
+	if err := compareIdentities(recorded, found, arrow.NewSchema(used, nil)); err != nil && c.OID == was.OID {
 		return plancheck.Blame(t.Name, err)
 	}
-	if c.leftPublication(was) {
-		return t.incomplete("publication %s was altered or dropped", t.source.publication())
-	}
 	for _, old := range was.Columns {
-		if !slices.Contains(names, old.Name) {
+		now := c.column(old.Name)
+		if now == nil || !slices.Contains(names, old.Name) {
 			continue
 		}
-		now := c.column(old.Name)
-		switch why := c.changedValues(was, &old, now); {
+		switch {
 		case now.Collation != old.Collation && now.Base == old.Base:
 			return t.retyped(old.Name, "its collation is %q now", cmp.Or(now.Collation, "default"))
 		case !now.readableAs(old.defaultType()) && !relabeled(&old, now), !now.decodes(old.Base):
 			return t.retyped(old.Name, "it is %s now", c.table.column(old.Name).sqlType)
-		case why != "":
-			return t.altered("%s", why)
 		}
-	}
-	if c.keyChanged(was) {
-		return t.altered("its key or replica identity has changed")
+		for _, label := range old.Enum { // a plan has copies of the labels in its casts and literals
+			if !slices.Contains(now.Enum, label) {
+				return t.retyped(old.Name, "the label %q of its enum has been renamed or renumbered", label.Text)
+			}
+		}
 	}
 	return nil
 }
@@ -359,7 +379,7 @@ func (t *capture) repartitioned(ctx context.Context, db *pgx.Conn, was *definiti
 	err = db.QueryRow(ctx, `select coalesce(bool_or(pg_relation_size(p::oid) > 0), false)
 		from unnest($1::bigint[]) p`, oids).Scan(&filled)
 	switch {
-	case sqlState(err) == lockNotAvailable && t.source.mirror != nil: // it must not hold up the other tables
+	case sqlState(err) == lockNotAvailable && t.source.mirrors(): // it must not hold up the other tables
 		return append(changed, added...), fmt.Sprintf("partition %s was attached, and is locked", attached), nil
 	case err != nil || !filled:
 		return changed, why, err

@@ -15,9 +15,9 @@ type Containment interface {
 	// ResultsOf returns the operators of the results downstream of an operator, given its name or
 	// its label.
 	ResultsOf(operator string) []string
-	// CanSetAside reports whether the job can continue from a manifest without the results that
-	// some rejections fail.
-	CanSetAside(manifest *pb.Manifest, rejections []*pb.Rejection) bool
+	// CanContinue reports whether the job can continue from a manifest with a new plan, which
+	// remedies some rejections or omits the results that they fail.
+	CanContinue(manifest *pb.Manifest, rejections []*pb.Rejection) bool
 }
 
 // operatorError is a permanent error that concerns only the results of one operator.
@@ -68,9 +68,9 @@ func (m *Machine) canSetAside(rejections []*pb.Rejection) bool {
 		return false
 	}
 	if m.commit != nil { // it may end a build, and the next start follows it
-		return m.set.Containment.CanSetAside(m.commit.body, rejections)
+		return m.set.Containment.CanContinue(m.commit.body, rejections)
 	}
-	return m.set.Containment.CanSetAside(m.manifest, rejections)
+	return m.set.Containment.CanContinue(m.manifest, rejections)
 }
 
 // countCrash fails the results of a build if workers keep dying during it.

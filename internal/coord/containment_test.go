@@ -13,7 +13,7 @@ type dispensable struct{}
 
 func (dispensable) ResultsOf(string) []string { return nil }
 
-func (dispensable) CanSetAside(*pb.Manifest, []*pb.Rejection) bool { return true }
+func (dispensable) CanContinue(*pb.Manifest, []*pb.Rejection) bool { return true }
 
 func TestWorkersThatKeepDyingFailTheBuild(t *testing.T) {
 	c := newClusterRig(t, "a", "b")

@@ -122,7 +122,7 @@ func (l *leader) run(ctx context.Context, t term, companions ...func(context.Con
 	}
 	stop(nil)
 	running.Wait()
-	l.starter.endTerm(t.driver.Replan())
+	l.starter.endTerm(t.driver.Replan(), t.start.Graph.Plan, t.driver.Manifest())
 	if cause == nil {
 		err = l.starter.rootCause(ctx, t.start.StartsOver, t.start.Last.Version, last, err)
 	}

@@ -195,12 +195,12 @@ func (s *starter) rootCause(ctx context.Context, startsOver bool, began objstore
 }
 
 // endTerm prepares the next start. replan is nil unless the term has ended for a new plan.
-func (s *starter) endTerm(replan *coord.Replan) {
+func (s *starter) endTerm(replan *coord.Replan, p *plan.Plan, last *pb.Manifest) {
 	var failed []*pb.Rejection
 	if replan != nil {
 		failed = replan.Rejections
 	}
-	s.next = s.next.NextTerm(failed)
+	s.next = s.next.NextTerm(failed, p, last)
 }
 
 // outcome returns the Outcome of a committed manifest, which may be nil.

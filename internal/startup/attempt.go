@@ -26,6 +26,7 @@ type Attempt struct {
 	// Failed lists the errors with which results have ended the previous term.
 	Failed []*pb.Rejection
 
+	areVital     bool // the results of Failed cannot be set aside
 	isLaterTerm  bool
 	isNewScript  bool            // set only if requests of the owner are pending
 	failedBefore []*pb.Rejection // in the term before that
@@ -44,8 +45,8 @@ type Attempt struct {
 // findings are the conclusions of earlier attempts about failed results. They depend on the repairs
 // and retries of those attempts, and are dropped along with them.
 type findings struct {
-	rejections []*pb.Rejection // replace Attempt.Failed, unless nil
-	futile     remedy          // this remedy and the earlier ones have not worked
+	rejected rejected // replaces Attempt.Failed, unless it is empty
+	futile   remedy   // this remedy and the earlier ones have not worked
 }
 
 // A remedy avoids setting failed results aside. They are tried in this order.
@@ -58,9 +59,11 @@ const (
 )
 
 // NextTerm returns the first attempt of the start that follows a term. failed lists the errors that
-// have ended the term.
-func (a Attempt) NextTerm(failed []*pb.Rejection) Attempt {
-	return Attempt{Failed: failed, failedBefore: a.Failed, isLaterTerm: true}
+// have ended the term, p is its plan, and last is its last manifest.
+func (a Attempt) NextTerm(failed []*pb.Rejection, p *plan.Plan, last *pb.Manifest) Attempt {
+	hasRemedy := slices.ContainsFunc(failed, func(r *pb.Rejection) bool { return yieldsToSnapshot(p, r) })
+	areVital := hasRemedy && !Containment{Plan: p}.CanSetAside(last, failed)
+	return Attempt{Failed: failed, areVital: areVital, failedBefore: a.Failed, isLaterTerm: true}
 }
 
 // Begin starts the job from head, up to its first commit. The attempt and the head must stem from
@@ -123,7 +126,7 @@ type failure struct {
 
 func (f failure) Unwrap() error { return f.error }
 
-// try makes one attempt. Its error is a failure.
+// try makes one attempt. Its error is a failure, unless no other attempt can succeed.
 func try(ctx context.Context, env *Env, flags Flags, a Attempt, head checkpoint.Head,
 	apply func(Decision) error) (Decision, error) {
 	last := head.Manifest
@@ -137,6 +140,9 @@ func try(ctx context.Context, env *Env, flags Flags, a Attempt, head checkpoint.
 		return d, failure{error: err, intent: intent}
 	}
 	intent, tried := a.withRemedy(intent, last)
+	if a.rejected().areVital && tried != newSnapshots && intent.Rejections != nil {
+		return d, base.WithKind(base.Invalid, errors.New(intent.Rejections[0].Error)) // it has outlasted a snapshot
+	}
 	intent = a.withStatements(intent, env.Job.Outline, last)
 	if d, err = prepare(ctx, env, intent, head); err != nil {
 		return d, failure{error: &ConnectorError{Err: err, First: last == nil}, intent: intent, remedy: tried}
@@ -159,7 +165,7 @@ func (a Attempt) intent(flags Flags, last *pb.Manifest, now time.Time) Intent {
 	in = a.withRepairs(in, last)
 	in.ownerAcceptsLoss = flags.AllowStateLoss || in.AllowStateLoss
 	if !in.StartOver {
-		in.Rejections, in.rejectedAt = a.rejections(), now
+		in.Rejections, in.rejectedAt = a.rejected().all, now
 	}
 	return in
 }
@@ -174,16 +180,16 @@ func LaterIntent(flags Flags) Intent {
 	return in
 }
 
-func (a Attempt) rejections() []*pb.Rejection {
-	if a.findings.rejections != nil {
-		return a.findings.rejections
+func (a Attempt) rejected() rejected {
+	if a.findings.rejected.all != nil {
+		return a.findings.rejected
 	}
-	return a.Failed
+	return rejected{a.Failed, a.areVital}
 }
 
 // withRemedy adds the first remedy that may still work.
 func (a Attempt) withRemedy(in Intent, last *pb.Manifest) (Intent, remedy) {
-	if again, ok := in.withNewSnapshots(a.failedBefore); ok && a.findings.futile < newSnapshots {
+	if again, ok := in.withNewSnapshots(last, a.failedBefore); ok && a.findings.futile < newSnapshots {
 		return again, newSnapshots
 	}
 	if reverted, ok := in.clients.undoFailedBuilds(in, last); ok && a.findings.futile < undoRequests {
@@ -210,10 +216,12 @@ func (a Attempt) After(err error) (Attempt, bool) {
 	switch {
 	case f.remedy == newSnapshots && base.KindOf(err) == base.Retry:
 		return a, false // An outage must not set views aside.
-	case f.remedy == newSnapshots, f.remedy == undoRequests && !isRejected:
-		a.findings.futile = f.remedy
 	case isRejected:
-		a.findings = findings{rejections: found}
+		a.findings = findings{rejected: found}
+	case f.remedy == newSnapshots && a.retry != nil:
+		a.retry = nil // A result that still fails must not take the table's readers with it.
+	case f.remedy != noRemedy && !a.rejected().areVital:
+		a.findings.futile = f.remedy
 	case f.intent.clients.applied != nil:
 		return a.blameStatements(f.intent.clients, err), true
 	case a.retry != nil && (hasRepair || !f.wasDecided):
@@ -239,7 +247,9 @@ func (a Attempt) explain(err error) error {
 	}
 	_, isExplained := errors.AsType[explained](err)
 	lacksCause := len(f.intent.Rejections) > 0 && !isExplained && !f.wasDecided
-	if lacksCause && base.KindOf(err) == base.Invalid {
+	if f.remedy == newSnapshots && base.KindOf(err) == base.Invalid {
+		err = fmt.Errorf("%s\nThe job cannot follow this change by itself: %w", f.intent.remedied[0].Error, err)
+	} else if lacksCause && base.KindOf(err) == base.Invalid {
 		err = fmt.Errorf("%s\nThe job cannot continue without the results that this concerns: %w",
 			f.intent.Rejections[0].Error, err)
 	}

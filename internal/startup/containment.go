@@ -37,9 +37,7 @@ func (c Containment) CanSetAside(manifest *pb.Manifest, rejections []*pb.Rejecti
 		for _, n := range results {
 			isTooDeep[n] = isTooDeep[n] || exceedsDepth(c.Plan, r)
 		}
-		// If the script needs the source, its owner must decide how to continue. A mirror is meant to follow
-		// migrations on its own, so a query of a changed or dropped table must not stop it.
-		if concernsSource(r) && !areClientViews(c.Plan, results) && !queriesMirror(c.Plan, c.Plan.Node(r.Operator)) {
+		if needsOwner(c.Plan, r, results) {
 			return false
 		}
 		// Only SQL tells which results read a column, and perhaps none does.

@@ -79,6 +79,9 @@ func (s Source) hasLost(column string) bool {
 	}
 	only := arrow.NewSchema([]arrow.Field{{Name: column, Type: arrow.Null}}, nil)
 	change, ok := errors.AsType[*connectors.ChangeError](s.recorded.Compare(s.found, only))
+	if ok && change.Kind == connectors.Replaced { // the new table's columns are matched by name
+		return !s.Schema.HasField(column)
+	}
 	return ok && change.Kind == connectors.Dropped
 }
 

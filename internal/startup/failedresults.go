@@ -74,10 +74,13 @@ func (in Intent) continuesFailures(last *pb.Manifest) bool {
 }
 
 // rejected is the refusal of a start that has found errors of some results. The next attempt
-// sets these results aside.
-type rejected []*pb.Rejection
+// remedies the errors, or sets these results aside.
+type rejected struct {
+	all      []*pb.Rejection
+	areVital bool // the results cannot be set aside
+}
 
-func (r rejected) Error() string { return r[0].Error }
+func (r rejected) Error() string { return r.all[0].Error }
 
 // findRejections returns rejected if the start must set further results aside.
 func (a *analysis) findRejections() error {
@@ -85,7 +88,7 @@ func (a *analysis) findRejections() error {
 		return nil
 	}
 	var known, vague []*pb.Rejection
-	for _, r := range a.intent.Rejections {
+	for _, r := range slices.Concat(a.intent.remedied, a.intent.Rejections) {
 		if r.Cause == pb.Rejection_DROPPED_COLUMN && r.Column == "" {
 			vague = append(vague, r)
 		} else {
@@ -98,8 +101,8 @@ func (a *analysis) findRejections() error {
 			all = append(all, r)
 		}
 	}
-	if len(all) > len(known) && a.storedContainment().CanSetAside(a.resumed, all) {
-		return rejected(all)
+	if len(all) > len(known) && a.storedContainment().CanContinue(a.resumed, all) {
+		return rejected{all, !a.storedContainment().CanSetAside(a.resumed, all)}
 	}
 	if vague != nil && hasProgress(a.resumed) && a.input.Err == nil { // the next term would end with the same error
 		return explained{base.WithKind(base.Invalid, errors.New(vague[0].Error))}
@@ -238,7 +241,9 @@ func LeftOut(outline *plan.Plan, intent Intent, last *pb.Manifest, now time.Time
 	}
 	isRetried := map[string]bool{} // by error, which a result shares with its readers
 	for _, r := range checkpoint.FailedResults(last) {
-		isDue := len(intent.Resnapshot) > 0 // it changes the input
+		// A snapshot changes the input. If it follows a migration, however, a result that no longer
+		// compiles must not prevent it.
+		isDue := len(intent.Resnapshot) > 0 && intent.remedied == nil
 		if r.Mirror != "" {
 			// A running job tries it again too, since it lists the tables anyway. A short run does so only at its
 			// first start, or it might never end.

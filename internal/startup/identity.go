@@ -45,6 +45,9 @@ func (a *analysis) compareSources() error {
 			a.thenNotice("Source %q: %v. The job reads on from what is there now.", table, err)
 			next, err = info.found, nil
 		}
+		if isReplaced(err) && caps.Capture != nil && caps.Capture.CopiesAgain {
+			next, err = info.found, nil
+		}
 		if err == nil {
 			err = a.recordSource(checkpoint.SourceOf(a.Manifest, name), next, connectors.TypeModifiers(info.Schema))
 		}

@@ -26,6 +26,7 @@ type Intent struct {
 	Rejections []*pb.Rejection // the errors of the results to set aside
 	Retry      []string        // the failed results to build again automatically
 
+	remedied    []*pb.Rejection // the errors for which the job itself has added tables to Resnapshot
 	rejectedAt  time.Time
 	isLaterTerm bool
 	// ownerAcceptsLoss also holds in later terms, because some errors of a source show only once it

@@ -66,8 +66,8 @@ sinks: {out: {from: counts, postgres: {url: %[1]q, table: b, key: [v], create: f
 	w.Expect("check", 2, "--resnapshot")
 }
 
-// Only the columns that the job reads matter, to a check as to a start.
-func TestCheckNoticesARetypedColumn(t *testing.T) {
+// A check accepts a migration that a start follows.
+func TestCheckAcceptsARetypedColumn(t *testing.T) {
 	db := servertest.StartPostgres(t).Database(t)
 	db.Exec("create table orders (id int primary key, k int, n int, unused int)", "insert into orders values (1, 1, 1, 1)")
 	w := sqlWorkspace(t, strings.ReplaceAll(capturedJob, "URL", db.URL))
@@ -77,11 +77,8 @@ func TestCheckNoticesARetypedColumn(t *testing.T) {
 	w.Expect("run --until-idle", 0)
 
 	db.Exec("alter table orders alter n type smallint")
-	const why = `column "n" of table orders has changed its type`
-	w.Expect("check", 2, why, "--resnapshot")
-	w.Expect("run --until-idle", 2, why)
-	w.Expect("check --resnapshot orders", 0)
-	w.Expect("run --until-idle --resnapshot orders", 0)
+	w.Expect("check", 0)
+	w.Expect("run --until-idle", 0)
 	w.Expect("check", 0)
 	wantSums(w, db)
 }

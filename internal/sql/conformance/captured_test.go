@@ -3,7 +3,6 @@ package conformance
 import (
 	"fmt"
 	"log/slog"
-	"regexp"
 	"strings"
 	"testing"
 
@@ -167,30 +166,19 @@ func TestChangedEnumsAndCollations(t *testing.T) {
 	for n, step := range []struct {
 		changes []string
 		edit    string
-		stops   bool
 	}{
 		{},
 		{changes: []string{"alter type size add value 'huge'", "insert into boxes values (3, 'huge', 'c')"}},
 		{edit: " where s <> 'huge'"},
-		{changes: []string{"alter type size rename value 'large' to 'big'"}, stops: true},
-		{changes: []string{`alter table boxes alter n type text collate "en-US-x-icu"`}, stops: true},
+		{changes: []string{"alter type size rename value 'large' to 'big'"}},
+		{changes: []string{`alter table boxes alter n type text collate "en-US-x-icu"`}},
 		{changes: []string{"insert into boxes values (4, 'big', 'A')"}},
 	} {
 		o.inPostgres(step.changes...)
 		query += step.edit
 		script := o.connected("boxes", "") + createView("view0", 4, query)
-		options.AllowStateLoss = step.edit != "" || step.stops // the view is rebuilt
-		err := o.runJob(script, options)
-		if step.stops {
-			advice := regexp.MustCompile(`--resnapshot ([\w.]+)`).FindStringSubmatch(fmt.Sprint(err))
-			if advice == nil {
-				t.Fatalf("step %d: got the error %v, want one that asks for a resnapshot", n, err)
-			}
-			repair := options
-			repair.Resnapshot = advice[1:]
-			err = o.runJob(script, repair)
-		}
-		if err != nil {
+		options.AllowStateLoss = step.edit != "" // the view is rebuilt
+		if err := o.runJob(script, options); err != nil {
 			t.Fatalf("step %d: %v", n, err)
 		}
 		o.checkPublished(options.Bucket, []string{query}, n)

@@ -193,6 +193,8 @@ func (c *changeLog) advise(err error) error {
 		return inSources(err, sources...)
 	case change.Kind == connectors.Dropped:
 		return Rejected(err, checkpoint.NewRejection(changed, pb.Rejection_DROPPED_COLUMN, err.Error()))
+	case change.Kind != connectors.Altered && !change.Kind.ConcernsColumn():
+		return Rejected(err, checkpoint.NewRejection(changed, pb.Rejection_LOST_INPUT, err.Error()))
 	}
 	r := checkpoint.NewRejection(changed, pb.Rejection_CHANGED_TABLE, err.Error())
 	r.Column = change.Column

@@ -22,7 +22,7 @@ func (r *mirrorRig) send(script string) {
 	}
 }
 
-// migrateUnderClientViews changes tables in ways that would stop a job if its script read them.
+// migrateUnderClientViews changes tables while clients create and replace their views.
 // retype widens the column b of a table.
 func migrateUnderClientViews(r *mirrorRig, exec func(...string), retype, newKey string) {
 	for _, table := range []string{"shared", "own"} {

@@ -1,0 +1,75 @@
+package mirrors
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+
+	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/internal/testutil/mysqltest"
+	"github.com/sabot-stream/sabot/internal/testutil/servertest"
+)
+
+// migrateUnderScript changes the tables that the views of a script read. retype widens a column of
+// a table.
+func migrateUnderScript(t *testing.T, isDeclared bool, source string, exec func(...string), retype string) {
+	script := "create mirror db from (" + source + ");"
+	if isDeclared {
+		script = fmt.Sprintf("create table a with (%s, table = 'a'); create table b with (%[1]s, table = 'b');", source)
+	}
+	r := &mirrorRig{}
+	r.define(t, func() string { return script })
+	for _, table := range []string{"a", "b"} {
+		exec("create table "+table+" (id int primary key, x int, y int, z int)", "insert into "+table+" values (1, 2, 3, 4)")
+	}
+	r.runWith("ax as select max(x) from a", "ay as select max(y) from a", "az as select max(z) from a",
+		"bx as select max(x) from b")
+	expect := func(view, want string, failed ...string) {
+		t.Helper()
+		err := r.tryRun()
+		var got []string
+		for _, result := range checkpoint.FailedResults(r.Manifest()) {
+			got = append(got, result.Name)
+		}
+		if !slices.Equal(got, failed) || (err != nil && failed == nil) {
+			t.Fatalf("the failed views are %q, want %q; the error is %v", got, failed, err)
+		}
+		r.expect("table meters."+view, want)
+	}
+
+	exec(fmt.Sprintf(retype, "a", "x"), fmt.Sprintf(retype, "b", "x"),
+		"update a set x = 5000000000", "update b set x = 6000000000")
+	expect("ax", "5000000000")
+	r.expect("table meters.bx", "6000000000")
+
+	exec("drop table b", "create table b (id int primary key, x bigint, y int, z int)", "insert into b values (2, 7, 0, 0)")
+	expect("bx", "7")
+
+	exec("alter table a rename column y to renamed", "update a set z = 8")
+	expect("az", "8", "ay")
+
+	// The view that no longer compiles does not keep the others from following.
+	exec(fmt.Sprintf(retype, "a", "z"), "update a set z = 9000000000")
+	expect("az", "9000000000", "ay")
+}
+
+// A migration has the same outcome for a declared table as for the table of a mirror.
+func TestMigrationsUnderAScript(t *testing.T) {
+	var mysql mysqltest.Shared
+	t.Cleanup(mysql.Stop)
+	postgres := servertest.StartPostgres(t)
+	t.Parallel()
+	for name, isDeclared := range map[string]bool{"declared": true, "mirrored": false} {
+		t.Run("postgres/"+name, func(t *testing.T) {
+			db := postgres.Database(t)
+			t.Cleanup(db.DropSlots)
+			source := fmt.Sprintf("connector = 'postgres', url = '%s', create = true", db.URL)
+			migrateUnderScript(t, isDeclared, source, db.Exec, "alter table %s alter %s type bigint")
+		})
+		t.Run("mysql/"+name, func(t *testing.T) {
+			db := mysql.Get(t).Database(t)
+			source := fmt.Sprintf("connector = 'mysql', url = '%s'", db.URL)
+			migrateUnderScript(t, isDeclared, source, db.Exec, "alter table %s modify %s bigint")
+		})
+	}
+}
