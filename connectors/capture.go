@@ -46,15 +46,31 @@ type Capture struct {
 	// keys, it takes a new snapshot. Unlike Resnapshot, it also corrects what the reader has stored about these
 	// rows for other tables. Repair may be nil.
 	Repair func(at Position, keys [][]string) Position
-	// Copying reports whether a snapshot is incomplete at a position, so that the rows up to there are not a
-	// state of the table. Views say meanwhile that they are being built. The sources of a Database must set
-	// it, and report their progress in Chunk.Done.
+	// Copying reports whether a snapshot or a refresh is incomplete at a position. If it is set, no copy
+	// counts as a transaction: the reader keeps the other tables advancing, and answers probes for them. The
+	// sources of a Database must set it, and report their progress in Chunk.Done.
 	Copying func(at Position) bool
+	// CopyKind describes the copy at a position for which Copying is true. Nil stands for FirstCopy.
+	CopyKind func(at Position) CopyKind
 	// TraceColumns returns what DDL has done to the table's columns between a position and the current end of
 	// the log. It returns nothing if the log cannot tell, as when the table has been replaced. A mirror calls it
 	// if an excluded column may have been renamed. It may be nil, and is not needed if columns have ids.
 	TraceColumns func(ctx context.Context, at Position) ([]ColumnChange, error)
 }
+
+// CopyKind tells the engine which results it must hold back until a copy is complete.
+type CopyKind uint8
+
+// The kinds of copy.
+const (
+	// FirstCopy holds the queries of the table, because a part of it has results that it never had. A
+	// destination that merely copies the table fills gradually.
+	FirstCopy CopyKind = iota
+	// ReplacingCopy removes earlier rows before it returns them again, so it holds all of their readers.
+	ReplacingCopy
+	// RefreshingCopy keeps the rows a state of the table. Only the readers of new columns wait for it.
+	RefreshingCopy
+)
 
 // ColumnChange gives the name that a column had before a statement, and the name that it has afterwards. From
 // is empty if the column is new and takes no values from others, and To is empty if it is dropped. The names
@@ -87,13 +103,6 @@ type CapturedTable struct {
 	// keeps by key. In an OpUpdate, they may be among Gaps.Omitted.
 	Stored   []string
 	SkipLost bool // if the log has a gap, take a new snapshot instead of failing
-	// AtomicSnapshot makes the initial snapshot count as one transaction. A query over a part of a table
-	// has results that the table never had, so it is set unless the job merely copies the table, or hides
-	// all of its results until they have caught up.
-	AtomicSnapshot bool
-	// Isolated means that the engine holds back this table's results while Capture.Copying is true. No
-	// snapshot of the table then counts as a transaction, and the reader keeps the other tables advancing.
-	Isolated bool
 	// KeepsInvalid is set if the job stores the rows. A row with a value outside its key that cannot be
 	// read is then a change with Gaps.Invalid. Otherwise it is a bad record, and deletes its key.
 	KeepsInvalid bool

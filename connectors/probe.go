@@ -8,6 +8,8 @@ package connectors
 // while its Lag is Empty, or returns io.EOF. That is wrong for a reader that fetches in the
 // background, and may never happen under constant writes.
 //
+// A LogReader answers for its log, and need not wait for the tables that are Capture.Copying.
+//
 // The goroutine that calls Read calls both methods. Neither may block.
 type EndProber interface {
 	// ProbeEnd begins to look for the end of the input, and replaces any earlier probe. The end

@@ -19,7 +19,7 @@ type TableChange struct {
 // string columns, the first of which is unique. A source may have it as its key. Commit applies
 // changes in one transaction.
 //
-// Between transactions, the rows read so far must equal a state that the database had. The reader
+// Between transactions and copies, the rows read so far must equal a state that the database had. The reader
 // is reopened at every position, including during the initial snapshot and a resnapshot.
 func Capture(t *testing.T, sources [2]connectors.CaptureSource, commit func([]TableChange)) {
 	const insert, update, remove = connectors.OpInsert, connectors.OpUpdate, connectors.OpDelete
@@ -37,7 +37,7 @@ func Capture(t *testing.T, sources [2]connectors.CaptureSource, commit func([]Ta
 			t.Fatalf("Describe returns the key %q and %d splits, want a ChangeSchema and one split", key,
 				len(splits))
 		}
-		table := connectors.CapturedTable{Source: source, Schema: schema, Key: key, AtomicSnapshot: true}
+		table := connectors.CapturedTable{Source: source, Schema: schema, Key: key}
 		c.tables = append(c.tables, table)
 	}
 	for i, changes := range [][]TableChange{
@@ -87,7 +87,7 @@ type captureTrial struct {
 }
 
 // step opens a reader, reads until it returns rows or completes a transaction, and reports whether
-// it is inside one then.
+// it is inside a transaction or a copy then.
 func (c *captureTrial) step() bool {
 	// A new reader for every step simulates a restart, so the positions must carry all the state.
 	r, err := c.tables[0].Source.OpenLog(connectors.LogRequest{Env: c.env, Tables: c.tables, MaxRows: 1})
@@ -122,6 +122,11 @@ func (c *captureTrial) step() bool {
 		return progress || (c.inside && !r.InTransaction())
 	})
 	c.inside = r.InTransaction()
+	for _, t := range c.tables {
+		if copying := t.Source.Capabilities().Capture.Copying; copying != nil && copying(t.Position) {
+			return true
+		}
+	}
 	return c.inside
 }
 

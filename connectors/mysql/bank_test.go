@@ -14,6 +14,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/apache/arrow-go/v18/arrow"
+
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/conntest"
@@ -64,6 +66,50 @@ func transfer(t *testing.T, db *session) (stop func()) {
 	return stop
 }
 
+func (f *follower) checkTotal() {
+	f.t.Helper()
+	sum := 0
+	for _, r := range f.tables {
+		for _, row := range r.rows {
+			var cents int
+			fmt.Sscan(row["cents"], &cents)
+			sum += cents
+		}
+	}
+	if sum != total {
+		f.t.Fatalf("the total is %d, want %d", sum, total)
+	}
+}
+
+// While a table gains a column, its other columns stay consistent with the other tables.
+func TestRefreshIsConsistent(t *testing.T) {
+	onBoth(t, func(t *testing.T, db *session) {
+		openBank(db)
+		db.Exec("alter table checking add twice bigint as (2 * cents) stored invisible")
+		f := follow(t, db, mysql.Source{}, "checking", "savings")
+		r := f.tables[0]
+		wide := r.Schema
+		r.Schema = arrow.NewSchema(wide.Fields()[:wide.NumFields()-1], nil)
+		f.expect()
+		stop := transfer(t, db)
+		r.Schema, r.Position = wide, r.Source.Capabilities().Capture.Refresh(r.Position)
+		f.maxRows = 100
+		must(t, f.readUntil("a chunk", func() bool { return strings.Contains(string(r.Position), "after") }))
+		f.stop()
+		must(t, f.readUntil("the refresh", func() bool {
+			if !f.reader.InTransaction() {
+				f.checkTotal()
+			}
+			return !r.isCopying()
+		}))
+		stop()
+		f.expect()
+		if r.truncations > 0 {
+			t.Error("the table was copied again")
+		}
+	})
+}
+
 // Under concurrent writers, no copy loses a change, and none ends in a state that the database
 // never had.
 func TestCopiesAreConsistent(t *testing.T) {
@@ -76,20 +122,10 @@ func TestCopiesAreConsistent(t *testing.T) {
 			f.maxRows = 200
 			states := 0
 			must(t, f.readUntil("three states", func() bool {
-				if f.reader.InTransaction() {
+				if f.reader.InTransaction() || f.tables[0].isCopying() || f.tables[1].isCopying() {
 					return false
 				}
-				sum := 0
-				for _, r := range f.tables {
-					for _, row := range r.rows {
-						var cents int
-						fmt.Sscan(row["cents"], &cents)
-						sum += cents
-					}
-				}
-				if sum != total {
-					t.Fatalf("the total is %d, want %d", sum, total)
-				}
+				f.checkTotal()
 				states++
 				return states == 3
 			}))

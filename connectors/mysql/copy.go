@@ -62,6 +62,8 @@ func (f *feed) startWave(ctx context.Context, t *table) error {
 	switch {
 	case t.at.Phase == complete && len(t.at.Repairs) > 0:
 		f.startRepair(ctx, t)
+	case t.at.Refresh != nil:
+		return f.startRefresh(ctx, t)
 	case t.at.Phase != copying: // there is nothing to read
 	case t.insertsOnly:
 		return f.startEvents(ctx, t)

@@ -22,6 +22,7 @@
 //	the same for a table of events, which must not repeat                  staged.go
 //	one scan, if the table has no usable key                               scan.go
 //	some keys, for a repair                                                repair.go
+//	all rows of a complete table, for further columns                      refresh.go
 //
 // # What the log does not list
 //

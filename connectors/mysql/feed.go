@@ -48,7 +48,7 @@ type feed struct {
 	inside       bool               // of the last transaction
 	touched      []*table           // by the last transaction
 	caughtUp     bool
-	probe        endprobe.ID // that began before the last lookup of the log's end
+	probe        endprobe.ID // whose end the log has reached
 	reportedIdle bool        // the last delivery had CaughtUp
 
 	xid           string                // of the last transaction, if it prepares an XA transaction
@@ -125,7 +125,7 @@ func (f *feed) filter(keep func(*table) bool) []*table {
 // isCopying reports whether some table needs more than the log to catch up.
 func (f *feed) isCopying() bool {
 	return slices.ContainsFunc(f.tables, func(t *table) bool {
-		return t.at.Phase != complete || len(t.at.Repairs) > 0 || t.spools()
+		return t.at.Phase != complete || t.hasRepairs() || t.at.Refresh != nil || t.spools()
 	})
 }
 
@@ -180,10 +180,11 @@ func (f *feed) flush(ctx context.Context) error {
 		}
 	}
 	d := logfeed.Delivery{Since: f.last.Time}
-	d.InTransaction = f.log.Open != "" || slices.ContainsFunc(f.tables, (*table).holdsResults)
+	d.InTransaction = f.log.Open != "" || slices.ContainsFunc(f.tables, (*table).isBehind)
 	d.CaughtUp = f.caughtUp && !d.InTransaction && !f.isCopying()
 	f.reportedIdle = d.CaughtUp
-	if d.CaughtUp {
+	// A probe waits for no copy, but a verification relies on it to see the repaired rows.
+	if !d.InTransaction && !slices.ContainsFunc(f.tables, (*table).hasRepairs) {
 		d.Answers = f.probe
 	}
 	if f.rows > 0 || f.moved {
@@ -207,7 +208,7 @@ func (f *feed) chunks() []connectors.Chunk {
 		c.FollowsGap, t.skipsGap = t.skipsGap, false
 		c.After, c.State = joinPosition(log, t.columnsJSON, t.at), t.State.Seal()
 		c.Unordered, c.Done = t.at.Phase != complete, t.done()
-		if t.NeedsTimes {
+		if t.NeedsTimes && t.at.Phase == complete && !t.isBehind() {
 			c.Changes.Through = f.through
 		}
 		chunks[i] = c

@@ -68,7 +68,7 @@ func (f *follower) add(source mysql.Source, table string) {
 		f.t.Fatal(err)
 	}
 	key, _ := connectors.ChangeKey(schema)
-	captured := connectors.CapturedTable{Name: table, Source: source, Schema: schema, Key: key, AtomicSnapshot: true}
+	captured := connectors.CapturedTable{Name: table, Source: source, Schema: schema, Key: key}
 	f.tables = append(f.tables, &replica{CapturedTable: captured, rows: map[string]map[string]string{}})
 }
 
@@ -103,7 +103,7 @@ func (f *follower) plan() {
 			r = &replica{rows: map[string]map[string]string{}}
 			r.Schema = schema
 		}
-		r.Name, r.Isolated = l.Name.Table, true
+		r.Name = l.Name.Table
 		r.Source = f.mirror.Mirrored(connectors.MirroredTable{Name: l.Name, Excluded: f.exclude})
 		for _, c := range r.Schema.Fields() {
 			if !schema.HasField(c.Name) {
@@ -215,7 +215,7 @@ func (f *follower) expect() {
 		if d := f.difference(r); d != "" {
 			f.t.Fatalf("table %s (-want +got):\n%.3000s", r.Name, d)
 		}
-		if r.Source.Capabilities().Capture.Copying(r.Position) {
+		if r.isCopying() {
 			f.t.Fatalf("table %s is still being copied at %s", r.Name, r.Position)
 		}
 	}
@@ -246,6 +246,8 @@ func (f *follower) resnapshot() {
 		r.Position = r.Source.Resnapshot(r.Position)
 	}
 }
+
+func (r *replica) isCopying() bool { return r.Source.Capabilities().Capture.Copying(r.Position) }
 
 func (r *replica) apply(chunk connectors.Chunk) {
 	r.Position, r.bad = chunk.After, append(r.bad, chunk.Bad...)

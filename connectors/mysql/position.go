@@ -57,6 +57,7 @@ type progress struct {
 	Requested [][]string `json:"requested,omitempty"`
 	Suspect   bool       `json:"suspect,omitempty"`
 	Repairs   []staleRow `json:"repairs,omitempty"` // that are left
+	Refresh   *keyRange  `json:"refresh,omitempty"` // the rows that lack new columns; nil: none
 
 	Truncate bool `json:"truncate,omitempty"` // the rows returned earlier must be removed before the copy
 	// Resync means that the copy replaces an earlier one. For a table that cannot be copied again,
@@ -144,5 +145,16 @@ func toJSON(v any) string {
 // isCopying implements connectors.Capture.Copying.
 func isCopying(at connectors.Position) bool {
 	var p struct{ Table progress }
-	return json.Unmarshal([]byte(at), &p) != nil || p.Table.Phase != complete
+	return json.Unmarshal([]byte(at), &p) != nil || p.Table.Phase != complete || p.Table.Refresh != nil
+}
+
+// copyKind implements connectors.Capture.CopyKind.
+func copyKind(at connectors.Position) connectors.CopyKind {
+	switch p, err := decodePosition(at); {
+	case err != nil, p.Table.Resync:
+		return connectors.ReplacingCopy
+	case p.Table.Refresh != nil:
+		return connectors.RefreshingCopy
+	}
+	return connectors.FirstCopy
 }

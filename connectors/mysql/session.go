@@ -9,6 +9,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/internal/endprobe"
 	"github.com/sabot-stream/sabot/connectors/internal/logfeed"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/worker/readerstate"
 )
 
@@ -32,9 +33,7 @@ func newReader(req connectors.LogRequest) (*logfeed.Reader, error) {
 				req.Tables[i].Position = t.Source.Resnapshot(t.Position)
 			}
 		}
-		// Before the first rows, results would claim that the table is empty.
-		isNew := logs[i] == nil && !t.Isolated
-		inTransaction = inTransaction || isNew || t.holdsResults() || (logs[i] != nil && logs[i].Open != "")
+		inTransaction = inTransaction || t.isBehind() || (logs[i] != nil && logs[i].Open != "")
 	}
 	session := func(ctx context.Context, deliver logfeed.DeliverFunc, probes *endprobe.Tracker) error {
 		f, logs, err := newFeed(req)
@@ -84,10 +83,16 @@ func (f *feed) run(ctx context.Context, logs []*logPosition) (err error) {
 		return err
 	}
 	defer f.binlog.Close()
+	defer f.wakeForProbes()()
 	for err == nil {
 		err = f.round(ctx)
 	}
 	return err
+}
+
+// wakeForProbes interrupts the wait for the log at each probe, until stop is called.
+func (f *feed) wakeForProbes() (stop func()) {
+	return f.probes.OnRequest(func() { base.Signal(f.wake) })
 }
 
 // close ends the reads, and closes the connections other than the binlog's.
@@ -140,7 +145,7 @@ func (f *feed) round(ctx context.Context) error {
 		return err
 	}
 	f.caughtUp, f.probe = !f.isCopying(), probe
-	if f.caughtUp && through != 0 {
+	if through != 0 {
 		f.through, f.heartbeat = through, wall.Now()
 		f.moved = true
 	}
@@ -157,10 +162,12 @@ func (f *feed) round(ctx context.Context) error {
 				next = at
 			}
 		}
-		return f.follow(ctx, f.wake, func() bool { return f.signaled.Load() || wall.Now().After(next) })
+		return f.follow(ctx, f.wake, func() bool {
+			return f.signaled.Load() || f.probes.Pending() > probe || wall.Now().After(next)
+		})
 	}
 	f.links.closeIdle()
-	return f.follow(ctx, f.probes.Requests(), func() bool {
+	return f.follow(ctx, f.wake, func() bool {
 		return !f.caughtUp || f.probes.Pending() > probe || wall.Now().After(next)
 	})
 }

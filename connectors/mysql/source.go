@@ -118,11 +118,12 @@ func (s tableSource) Capabilities() connectors.SourceCapabilities {
 		HasTimes:    true,
 		CopiesAgain: s.keepsTable(),
 		Copying:     isCopying,
+		CopyKind:    copyKind,
 
 		TraceColumns: s.traceColumns,
 	}
 	if s.keepsTable() {
-		capture.Repair = s.repair
+		capture.Refresh, capture.Repair = s.refresh, s.repair
 	}
 	return connectors.SourceCapabilities{Location: s.String(), Capture: capture}
 }
@@ -206,7 +207,7 @@ func (s tableSource) Open(ctx context.Context, req connectors.OpenRequest) (conn
 	if err != nil {
 		return nil, err
 	}
-	return logfeed.TableReader{Reader: r}, nil
+	return &logfeed.TableReader{Reader: r, Copying: isCopying, Position: req.Position}, nil
 }
 
 func (tableSource) OpenLog(req connectors.LogRequest) (connectors.LogReader, error) {

@@ -300,7 +300,7 @@ func TestTablesJoinAndLeave(t *testing.T) {
 		f.expect()
 		f.add(mysql.Source{}, "b")
 		b := f.tables[1]
-		b.Isolated, f.maxRows = true, 100
+		f.maxRows = 100
 		db.Exec("insert into a values (1)", "delete from b where id % 7 = 0")
 		must(t, f.readUntil("a part of b", func() bool { return len(b.rows) > 0 }))
 		isCopying := b.Source.Capabilities().Capture.Copying(b.Position)

@@ -62,16 +62,13 @@ func (t *table) follows() bool { return t.at.Phase != waiting }
 // acceptsLosses reports whether a table that cannot be copied again is being resynchronized.
 func (t *table) acceptsLosses() bool { return t.at.Resync && !t.keepsTable() }
 
-// holdsResults reports whether the table's copy or repair counts as a transaction.
-func (t *table) holdsResults() bool {
-	if t.at.Phase == complete {
-		return t.spools() // a repair keeps it behind the other tables
-	}
-	if t.Isolated {
-		return false
-	}
-	return t.AtomicSnapshot || t.at.Resync || t.at.Phase == copied
+// isBehind reports whether a complete table lacks changes that the other tables have, or is in the
+// middle of a repair. Either lasts for one query, and counts as a transaction.
+func (t *table) isBehind() bool {
+	return t.at.Phase == complete && (t.at.Ledger.HasSpooled() || (t.wave != nil && t.hasRepairs()))
 }
+
+func (t *table) hasRepairs() bool { return len(t.at.Repairs) > 0 }
 
 // adopt prepares for the rows of a table that has all columns of Schema.
 func (t *table) adopt(c *server.Table) {

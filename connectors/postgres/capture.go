@@ -97,6 +97,7 @@ func newCapture(table connectors.CapturedTable, env connectors.Env) *capture {
 func (t *capture) fork() *capture {
 	f := &capture{CapturedTable: t.CapturedTable, source: t.source, columns: t.columns, types: t.types,
 		build: batch.NewBuilder(t.Schema)}
+	f.at.Upserts = t.at.Upserts
 	f.define(t.at.Table, t.catalog)
 	// The server computes the generated columns, so their inputs, which may be excluded, are not
 	// needed.
@@ -113,7 +114,11 @@ func (t *capture) fork() *capture {
 // define adopts a definition of the table.
 func (t *capture) define(d *definition, c *catalog) {
 	c.keepExpressions(t.catalog)
-	t.at.Table, t.catalog, t.order, t.parsers = d, c, orderOf(d, t.source.takesUpserts()), nil
+	if t.at.Copying && t.at.After == nil { // a copy keeps the order with which it has begun
+		t.at.Upserts = t.KeepsInvalid && !t.NeedsTimes // a history would record a repeated row
+	}
+	t.at.Table, t.catalog = d, c
+	t.order, t.parsers = orderOf(d, t.at.Upserts || t.source.takesUpserts()), nil
 	for i, name := range t.columns {
 		t.parsers = append(t.parsers, d.column(name).parser(t.types[i]))
 	}
@@ -335,8 +340,6 @@ func (t *capture) discard() {
 // done returns connectors.Chunk.Done.
 func (t *capture) done() float64 {
 	switch {
-	case t.source.mirror == nil:
-		return 0
 	case !t.at.Copying:
 		return 1
 	case t.catalog == nil || t.catalog.Rows == 0:

@@ -22,7 +22,7 @@ const (
 	minRangeRows    = 256
 	// connectDelay separates the starts of the connections, so that a short copy needs only one.
 	connectDelay = 100 * time.Millisecond
-	// maxBlocking is how long DDL may wait for a mirror's copy before the copy gives way.
+	// maxBlocking is how long DDL and a copy wait for each other's locks before the copy gives way.
 	maxBlocking = 250 * time.Millisecond
 )
 
@@ -60,7 +60,6 @@ type tableCopy struct {
 	model     *capture // is never changed; each connection decodes with a fork of it
 	op        string
 	rangeRows int
-	lockWait  time.Duration
 	unclaimed string   // the predicate for the rows outside the claimed ranges
 	bound     []string // the last key of these ranges; nil if there is none
 
@@ -91,8 +90,7 @@ func (b block) release() {
 }
 
 func (f *feed) newTableCopy(t *capture) *tableCopy {
-	c := &tableCopy{model: t.fork(), op: connectors.OpInsert, lockWait: lockTimeout,
-		unclaimed: "true", bound: t.at.After}
+	c := &tableCopy{model: t.fork(), op: connectors.OpInsert, unclaimed: "true", bound: t.at.After}
 	if t.at.After != nil {
 		c.unclaimed = t.order.predicate(">", t.at.After)
 	}
@@ -101,9 +99,6 @@ func (f *feed) newTableCopy(t *capture) *tableCopy {
 	}
 	if t.at.Refresh || (t.at.After != nil && !t.order.comparable()) { // the log may have brought the row
 		c.op = connectors.OpUpdate
-	}
-	if t.source.mirror != nil && !t.copiesAtomically() { // it can be postponed
-		c.lockWait = maxBlocking
 	}
 	blockRows := int64(f.maxRows)
 	if t.catalog.Rows > 0 && t.catalog.Bytes > 0 {
@@ -304,7 +299,7 @@ func (t *tableCopy) lock(ctx context.Context, db *pgconn.PgConn) error {
 		select %[3]s::regclass::oid <> %d or bool_or(coalesce(pg_relation_filenode(relid), 0)
 			is distinct from (select relfilenode from pg_class where oid = relid))
 		from (select relid from pg_partition_tree(%[3]s::regclass) union select %[3]s::regclass) t`,
-		setLockTimeout(t.lockWait), table.sql(), literal(table.sql()), table.oid)
+		setLockTimeout(maxBlocking), table.sql(), literal(table.sql()), table.oid)
 	results, err := db.Exec(ctx, sql).ReadAll()
 	if err == nil && string(results[len(results)-1].Rows[0][0]) == "t" {
 		return errRedefined

@@ -11,37 +11,41 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// A copy that delays complete tables takes turns with the log. Each turn needs a new snapshot, and
-// perhaps a sort of the table, so it lasts several times as long as it took to get the first row.
-// The turns of a mirror are longer, because each verifies all of its tables.
+// A copy that delays complete tables takes turns with the log. Each turn needs a new snapshot, so
+// it lasts several times as long as it took to get the first row. If the copy delays only the
+// destinations of a mirror, its turns are longer, because each verifies all tables. A probe cuts a
+// turn short, but leaves the copy half of the time.
 const (
 	minTurn       = 2 * time.Second
 	minMirrorTurn = 10 * time.Second
+	minProbedTurn = 250 * time.Millisecond
 	turnFactor    = 4
 )
 
-// copyTurn limits the time for which a copy keeps the log waiting. A nil turn never ends.
+// copyTurn limits the time for which a copy keeps the log waiting.
 type copyTurn struct {
-	began, ends time.Time
-	least       time.Duration
+	began      time.Time // when the log was paused
+	firstBlock time.Time
 }
 
-// isOver is called after each block of the copy.
-func (t *copyTurn) isOver() bool {
-	if t == nil {
-		return false
-	}
+// isOver reports whether the copy must let the log advance. It is called after each block.
+func (f *feed) isOver(turn *copyTurn) bool {
 	now := wall.Now()
-	if t.ends.IsZero() {
-		t.ends = now.Add(max(t.least, turnFactor*now.Sub(t.began)))
+	if turn.firstBlock.IsZero() {
+		turn.firstBlock = now
 	}
-	return now.After(t.ends)
-}
-
-// delaysTables reports whether the copy holds up changes that the job could show.
-func (f *feed) delaysTables() bool {
-	hasAllRows := func(t *capture) bool { return t.at.hasAllRows() }
-	return slices.ContainsFunc(f.tables, hasAllRows) && !slices.ContainsFunc(f.tables, (*capture).copiesAtomically)
+	setup, lasted := turn.firstBlock.Sub(turn.began), now.Sub(turn.firstBlock)
+	isWhole := func(t *capture) bool { return t.at.hasAllRows() }
+	servesQueries := func(t *capture) bool { return isWhole(t) && !t.source.takesUpserts() }
+	switch {
+	case !slices.ContainsFunc(f.tables, isWhole), !f.copying():
+		return false
+	case f.probes.Pending() != 0, f.partial:
+		return lasted > max(minProbedTurn, setup)
+	case slices.ContainsFunc(f.tables, servesQueries):
+		return lasted > max(minTurn, turnFactor*setup)
+	}
+	return lasted > max(minMirrorTurn, turnFactor*setup)
 }
 
 // wantsRows reports whether the snapshot of a table has its rows, and not only its definition.
@@ -49,12 +53,12 @@ func (t *capture) wantsRows() bool {
 	return t.source.mirrors() || (!t.source.ChangesOnly && (!t.at.Resync || t.at.follows()))
 }
 
-// copyOrder puts isolated tables last, because they delay no others. Among them, a table waits
-// neither for a larger one, nor for one that keeps failing.
+// copyOrder keeps the tables of queries in the engine's order, and puts the destinations of a mirror
+// after them. A destination waits neither for a larger one, nor for one that keeps failing.
 func copyOrder(a, b *capture) int {
 	rank := func(t *capture) (class int, bytes int64) {
 		switch {
-		case !t.Isolated:
+		case !t.source.takesUpserts():
 			return 0, 0
 		case t.postponed.Err == nil && t.at.Repair != nil:
 			return 1, 0
@@ -71,11 +75,6 @@ func copyOrder(a, b *capture) int {
 // copyTables copies the rest of some tables in the order of their keys, as the transaction of db
 // sees them. It returns errRestart if it ends early, with the rows so far delivered.
 func (f *feed) copyTables(ctx context.Context, db *pgx.Conn, tables []*capture, turn *copyTurn) error {
-	if f.rows > 0 { // a chunk has rows of either the log or the copy
-		if err := f.flush(ctx); err != nil {
-			return err
-		}
-	}
 	var wanted []*capture
 	for _, t := range slices.SortedStableFunc(slices.Values(tables), copyOrder) {
 		if t.wantsRows() {
@@ -87,9 +86,6 @@ func (f *feed) copyTables(ctx context.Context, db *pgx.Conn, tables []*capture, 
 	if len(wanted) == 0 {
 		return nil
 	}
-	if slices.ContainsFunc(wanted, func(t *capture) bool { return t.Isolated }) {
-		turn = &copyTurn{began: wall.Now(), least: minMirrorTurn}
-	}
 	t, err := f.copyRows(ctx, db, wanted, turn)
 	switch {
 	case t == nil, errors.Is(err, errRestart), ctx.Err() != nil:
@@ -100,16 +96,10 @@ func (f *feed) copyTables(ctx context.Context, db *pgx.Conn, tables []*capture, 
 		return f.restart(ctx)
 	}
 	err = fmt.Errorf("copy table %s: %w", t.source.Table, t.source.redact(err))
-	switch {
-	case t.source.mirror != nil:
-		if err := f.postpone(t, err); err != nil {
-			return err
-		}
-		return f.restart(ctx)
-	case isRedefined(err): // the next verification names the change
-		return retry("%v", err)
+	if err := f.postpone(t, err); err != nil {
+		return err
 	}
-	return err
+	return f.restart(ctx)
 }
 
 // copyRows delivers the rows of some tables. With an error, it returns the table at fault, if there
@@ -125,8 +115,7 @@ func (f *feed) copyRows(ctx context.Context, db *pgx.Conn, tables []*capture, tu
 		copies = append(copies, f.newTableCopy(t))
 	}
 	// The copy of a table without a key would start over each time.
-	yields := slices.ContainsFunc(tables, func(t *capture) bool { return t.source.mirror != nil }) &&
-		!slices.ContainsFunc(tables, func(t *capture) bool { return len(t.order) == 0 })
+	yields := !slices.ContainsFunc(tables, func(t *capture) bool { return len(t.order) == 0 })
 	c, err := f.startCopier(ctx, db, copies, yields)
 	if err != nil {
 		return nil, err
@@ -150,7 +139,7 @@ func (f *feed) takeRanges(ctx context.Context, c *copier, tables []*capture, tur
 				if err := f.takeBlock(ctx, t, b); err != nil {
 					return t, err
 				}
-				if !t.at.Truncate && turn.isOver() && f.delaysTables() {
+				if !t.at.Truncate && f.isOver(turn) {
 					return t, f.restart(ctx)
 				}
 			}

@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/apache/arrow-go/v18/arrow"
+
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/testutil/servertest"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
@@ -154,4 +156,96 @@ func TestCopyIsParallel(t *testing.T) {
 	if at := string(m.table("big").Position); strings.Contains(at, "after") {
 		t.Errorf("the position still has a key: %s", at)
 	}
+}
+
+// query adds a source that stores the first columns of a table, as a view does.
+func (m *mirrorRig) query(table string, columns int, isDeclared bool) *replica {
+	mirrored := m.table(table)
+	r := &replica{CapturedTable: mirrored.CapturedTable, name: mirrored.name, rows: map[string]map[string]string{}}
+	r.Source = m.source.Mirrored(connectors.MirroredTable{Mirror: "shop", Name: r.name, Queried: true})
+	if isDeclared {
+		r.Source = Source{URL: m.URL, Table: table, Create: true}
+	}
+	r.Schema = arrow.NewSchema(r.Schema.Fields()[:columns], nil)
+	r.Position, r.KeepsInvalid = "", true
+	m.others = append(m.others, r)
+	return r
+}
+
+// probe changes the table beat, and checks that a probe covers the change. It sleeps after each
+// delivery for the given time.
+func (m *mirrorRig) probe(pause time.Duration) {
+	m.t.Helper()
+	m.Exec("insert into beat select count(*) from beat")
+	prober := m.reader.(connectors.EndProber)
+	prober.ProbeEnd()
+	for end := time.Now().Add(tier.Timeout); !prober.ReachedEnd(); time.Sleep(pause) {
+		if _, err := m.step(); err != nil || time.Now().After(end) {
+			m.t.Fatalf("the probe has no answer, and the error is %v", err)
+		}
+	}
+	if d := m.diff(m.table("beat")); d != "" || m.reader.InTransaction() {
+		m.t.Fatalf("after a probe, InTransaction is %v, and the rows differ by %q", m.reader.InTransaction(), d)
+	}
+}
+
+// While a snapshot for a new table or column waits, the log advances and probes are answered.
+func TestLogDoesNotWaitForSnapshot(t *testing.T) {
+	t.Parallel()
+	own := servertest.StartPostgres(t) // an open transaction delays the snapshots of all databases
+	for _, hold := range []string{"select txid_current()", "lock table t"} {
+		for _, isDeclared := range []bool{false, true} {
+			t.Run(fmt.Sprint(hold, "/declared=", isDeclared), func(t *testing.T) {
+				m := newMirrorRig(t, own, "create table beat (id int primary key)",
+					"create table t (id int primary key, v int); insert into t values (1, 2), (3, 4)",
+					"create table u (like t including all); insert into u table t")
+				m.plan()
+				widened := m.query("u", 1, isDeclared)
+				m.expect()
+				m.stop()
+				added := m.query("t", 2, isDeclared)
+				widened.Schema = m.table("u").Schema
+				widened.Position = widened.Source.Capabilities().Capture.Refresh(widened.Position)
+				other := m.For(t)
+				other.Exec("begin", hold)
+				m.Exec("delete from u where id = 1")
+				m.start()
+				m.probe(0)
+				m.probe(0)
+				if !added.copying() || len(widened.rows) != 1 {
+					t.Errorf("t is at %s, and u has the rows %v", added.Position, widened.rows)
+				}
+				other.Exec("update t set v = 5", "commit")
+				m.expect()
+				if widened.copies > 0 {
+					t.Error("the new column has caused a truncation")
+				}
+			})
+		}
+	}
+}
+
+// A probe ends the turn of a copy, which then continues while rows change on both sides of it.
+func TestProbeEndsATurn(t *testing.T) {
+	t.Parallel()
+	m := newMirrorRig(t, server.Get(t), "create table beat (id int primary key)",
+		`create table big (id text collate "en-x-icu" primary key, v int)`,
+		"insert into big select chr(65 + i % 2 * 32 + i % 7) || i, i from generate_series(1, 5000) i")
+	m.expect()
+	m.stop()
+	r := m.query("big", 2, true)
+	m.maxRows = 2
+	for len(r.rows) < 100 {
+		if _, err := m.step(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	m.Exec("update big set v = -v where v % 700 = 0; delete from big where v % 701 = 0")
+	m.probe(50 * time.Millisecond) // the copy would take two minutes
+	if !r.copying() {
+		t.Error("the probe has waited for the end of the copy")
+	}
+	m.stop()
+	m.maxRows = 1000
+	m.expect()
 }

@@ -25,8 +25,9 @@
 //	compare the catalog with the position, because the log has no DDL verify.go
 //	copy a table again if a migration may have changed its rows       migration.go
 //
-// If a copy delays tables that are already complete, it ends its session every few seconds to let
-// those tables advance.
+// If a copy delays tables that are already complete, it ends its session every few seconds, and at a
+// probe, to let those tables advance. The log also continues while a snapshot waits for open
+// transactions, and while a locked table is postponed; see postpone.go.
 //
 // The server computes the generated columns that the log lacks, or reads them from the table; see
 // generated.go.
@@ -45,7 +46,6 @@
 //	remove a table in the very migration that drops its key           guard.go
 //	number the rows of a table without a key                          tracking.go
 //	repair the rows of a partition that is dropped or attached        bounds.go
-//	retry a failed copy while the other tables continue               postpone.go
 //	replace some rows, instead of copying the table again             repair.go
 //
 // # Sink

@@ -59,7 +59,8 @@ type feed struct {
 	outage    atomic.Pointer[connectors.Outage]
 	waiting   atomic.Pointer[connectors.Outage] // set while a snapshot has waited long for open transactions
 
-	patience    time.Duration // see awaitSnapshot
+	patience    time.Duration // see pendingSnapshot
+	began       time.Time     // the start of the session
 	retries     connectors.Retries
 	server      serverState                   // as of the beginning of the session
 	incarnation string                        // likewise; only for mirrors
@@ -146,7 +147,7 @@ func (f *feed) session(ctx context.Context) (err error) {
 	if err := f.rewind(); err != nil {
 		return err
 	}
-	f.db.group = &backendGroup{}
+	f.db.group, f.began = &backendGroup{}, wall.Now()
 	defer f.closeIdle(ctx)
 	if err := f.identifyServer(ctx); err != nil {
 		return err
@@ -222,23 +223,16 @@ func (f *feed) rewind() error {
 	return nil
 }
 
+func (f *feed) followingTables() []*capture {
+	return slices.DeleteFunc(slices.Clone(f.tables), func(t *capture) bool { return !t.at.follows() })
+}
+
 func (f *feed) copying() bool {
 	return slices.ContainsFunc(f.tables, func(t *capture) bool { return t.at.Copying })
 }
 
 // inTransaction reports whether the decoded rows end inside a transaction.
-func (f *feed) inTransaction() bool {
-	return f.lsn < f.until || slices.ContainsFunc(f.tables, (*capture).copiesAtomically)
-}
-
-// copiesAtomically reports whether a resnapshot, an atomic initial snapshot or the repair of a partition is in
-// progress. Each counts as a transaction, so that readers never see results over a partial table.
-func (t *capture) copiesAtomically() bool {
-	if t.Isolated {
-		return false
-	}
-	return t.at.Repair.hasBounds() || (!t.at.hasAllRows() && (t.at.Resync || t.AtomicSnapshot))
-}
+func (f *feed) inTransaction() bool { return f.lsn < f.until }
 
 // publications returns the publications of all tables, or only of the tables that follow the log.
 // The others may be newer than the position, and the server fails on changes that predate a
@@ -306,16 +300,15 @@ func (f *feed) noteAnswer(ctx context.Context) {
 	f.expires.Store(new(silence.Overdue(ctx, statusInterval)))
 }
 
-// hasDeliveredAll reports whether the flushed rows are a state of all tables, with any times that they need.
-func (f *feed) hasDeliveredAll() bool {
-	return !f.partial && !f.copying() && (f.hasHeartbeat || !f.needsTimes)
-}
+// hasDeliveredLog reports whether the flushed rows are a state of the tables that are not being
+// copied, with any times that they need.
+func (f *feed) hasDeliveredLog() bool { return !f.partial && (f.hasHeartbeat || !f.needsTimes) }
 
 // deliver queues chunks for the reader. Without chunks, it only updates the reader's lag. Under
 // backpressure it keeps the replication connection alive.
 func (f *feed) deliver(ctx context.Context, chunks []connectors.Chunk) (err error) {
 	d := delivery{chunks: chunks, inTransaction: f.partial, since: f.since}
-	if f.hasDeliveredAll() {
+	if f.hasDeliveredLog() && !f.copying() {
 		d.read = f.lsn
 	}
 	f.noteAnswer(ctx)

@@ -17,8 +17,8 @@ import (
 // natural order, so that the copy can use the index. Other values are ordered by the UTF-8 bytes of
 // their text, which takes a sort.
 //
-// A destination that takes upserts can get all changes instead, so its copy has the order of the
-// index.
+// A destination that takes upserts can get all changes instead, and so can a job that stores the
+// rows. Their copies have the order of the index, and continue after each turn without a sort.
 type keyOrder []keyColumn
 
 type keyColumn struct {

@@ -22,6 +22,18 @@ func setLockTimeout(d time.Duration) string {
 	return fmt.Sprintf("set local lock_timeout = %d", d.Milliseconds())
 }
 
+// publishingWait returns how long the log may wait for the lock that publishes a table. A longer
+// wait helps only against an autovacuum, which is the one holder without a user.
+func (f *feed) publishingWait(ctx context.Context, table uint32) time.Duration {
+	var isVacuumed bool
+	err := f.queries.QueryRow(ctx, `select exists (select from pg_locks join pg_stat_activity using (pid)
+		where relation = $1::bigint::oid and usesysid is null)`, int64(table)).Scan(&isVacuumed)
+	if err != nil || isVacuumed { // the user may lack access to these views
+		return vacuumWait
+	}
+	return maxBlocking
+}
+
 // publishMirrored adds the tables of mirrors to their publications. It postpones locked tables.
 func (f *feed) publishMirrored(ctx context.Context, tables []*capture) error {
 	catalogs, err := f.checkPlans(ctx, f.queries, tables)
@@ -48,6 +60,10 @@ func (f *feed) publishMirrored(ctx context.Context, tables []*capture) error {
 		m := member{s.publication(), c.OID}
 		err, tried := outcomes[m]
 		if !tried {
+			wait := wait
+			if f.lsn != 0 { // other tables are waiting
+				wait = min(wait, f.publishingWait(ctx, c.OID))
+			}
 			err = publishSafely(ctx, f.queries, c.table, fmt.Sprintf("%s; alter publication %s add table only %s; %s",
 				setLockTimeout(wait), identifier(m.publication), c.table.sql(), setLockTimeout(briefWait)))
 			outcomes[m] = err

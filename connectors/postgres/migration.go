@@ -202,7 +202,7 @@ func (t *capture) unloggedChange(was *definition, c *catalog) string {
 		var why string
 		if old := was.columnNumbered(now.Number); old != nil {
 			why = cmp.Or(redefinition(old, now), c.changedValues(was, old, now))
-		} else if was.Lineage != nil {
+		} else if was.Lineage != nil && !t.at.awaitsColumns() {
 			why = c.whyNotNull(was, now)
 		}
 		if why != "" {

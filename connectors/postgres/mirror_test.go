@@ -287,10 +287,9 @@ func TestQueriedTable(t *testing.T) {
 			queried := &replica{CapturedTable: mirrored.CapturedTable, name: mirrored.name, rows: map[string]map[string]string{}}
 			queried.Source = m.source.Mirrored(connectors.MirroredTable{Mirror: "shop", Name: mirrored.name, Queried: true})
 			queried.Schema = arrow.NewSchema([]arrow.Field{mirrored.Schema.Field(0), mirrored.Schema.Field(2)}, nil)
-			queried.Isolated, queried.AtomicSnapshot = false, true
 			ordinary := &replica{CapturedTable: m.table("other").CapturedTable, name: m.table("other").name,
 				rows: map[string]map[string]string{}}
-			ordinary.Source, ordinary.Isolated = Source{URL: m.URL, Table: "other", Create: true}, false
+			ordinary.Source = Source{URL: m.URL, Table: "other", Create: true}
 			m.others = []*replica{queried, ordinary}
 			m.expect()
 			m.stop()

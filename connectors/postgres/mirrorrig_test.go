@@ -119,7 +119,7 @@ func (m *mirrorRig) plan() {
 		schema := arrow.NewSchema(fields, nil)
 		key, _ := connectors.ChangeKey(l.Schema)
 		r.CapturedTable = connectors.CapturedTable{Name: l.Name.String(), Source: m.source.Mirrored(table), Key: key,
-			Schema: schema, Described: connectors.KeepAnnotations(schema, l.Schema), Position: r.Position, Isolated: true}
+			Schema: schema, Described: connectors.KeepAnnotations(schema, l.Schema), Position: r.Position}
 		m.tables = append(m.tables, r)
 	}
 	m.tables = append(m.tables, m.others...)
@@ -298,7 +298,7 @@ func (m *mirrorRig) expect() {
 		if d := m.diff(r); d != "" {
 			m.t.Fatalf("table %s (-want +got):\n%.3000s", r.Name, d)
 		}
-		if r.copying() || (r.Isolated && r.done != 1) {
+		if r.copying() || r.done != 1 {
 			m.t.Fatalf("table %s is complete, but its progress is %v at %s", r.Name, r.done, r.Position)
 		}
 	}

@@ -47,6 +47,8 @@ type position struct {
 	Copied   int64    `json:"copied,omitempty"`   // the number of rows up to that key, to estimate progress
 	Truncate bool     `json:"truncate,omitempty"` // rows returned earlier must be removed before the copy
 	Resync   bool     `json:"resync,omitempty"`   // a resnapshot is in progress
+	// Upserts means that the copy for a query has the order of the index; see keyOrder.
+	Upserts bool `json:"upserts,omitempty"`
 	// Refresh means that the job has all rows during the copy, which adds the values of further columns.
 	Refresh bool `json:"refresh,omitempty"`
 	// Repair restricts a refresh to some rows, and deletes those that the table lacks.
@@ -89,7 +91,7 @@ func (p position) encodeOwn() string {
 // sameOwn reports whether encodeOwn returns the same for two positions. Definitions are immutable.
 func (p *position) sameOwn(q *position) bool {
 	sameCopy := p.Copying == q.Copying && p.Copied == q.Copied && slices.Equal(p.After, q.After)
-	sameFlags := p.Truncate == q.Truncate && p.Resync == q.Resync && p.Refresh == q.Refresh
+	sameFlags := p.Truncate == q.Truncate && p.Resync == q.Resync && p.Refresh == q.Refresh && p.Upserts == q.Upserts
 	return sameCopy && sameFlags && p.Step == q.Step && p.Table == q.Table && p.Repair == q.Repair &&
 		p.Ledger == q.Ledger
 }
@@ -108,6 +110,17 @@ func cutPosition(at connectors.Position) (shared, own string, ok bool) {
 func isCopying(at connectors.Position) bool {
 	_, own, ok := cutPosition(at)
 	return !ok || strings.HasPrefix(own, `"copying":true`) // a new table has no position
+}
+
+// copyKind implements connectors.Capture.CopyKind.
+func copyKind(at connectors.Position) connectors.CopyKind {
+	switch p, err := decodePosition(at); {
+	case err != nil, p.Resync, p.Repair.hasBounds():
+		return connectors.ReplacingCopy
+	case p.Refresh:
+		return connectors.RefreshingCopy
+	}
+	return connectors.FirstCopy
 }
 
 // positionEncoder encodes the successive positions of a table.
@@ -133,6 +146,9 @@ func recopy() position { return position{Copying: true, Truncate: true, Resync: 
 
 // follows reports whether some of the table's rows depend on the log from LSN on.
 func (p position) follows() bool { return p.hasAllRows() || p.After != nil }
+
+// awaitsColumns reports whether a refresh is about to read the columns of every row.
+func (p position) awaitsColumns() bool { return p.Refresh && p.Repair == nil && p.After == nil }
 
 // hasAllRows reports whether every change in the log applies to the rows returned so far.
 func (p position) hasAllRows() bool { return !p.Copying || p.Refresh }

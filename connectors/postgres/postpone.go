@@ -2,13 +2,14 @@ package postgres
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"time"
 
 	"github.com/sabot-stream/sabot/connectors"
 )
 
-// The copy of a mirrored table that has failed, as while a migration locks it, is tried again
+// A copy that has failed, as while a migration locks its table, is tried again
 // later. The other tables continue meanwhile.
 const (
 	minPostponement = 250 * time.Millisecond
@@ -22,10 +23,14 @@ type postponement struct {
 	until time.Time
 }
 
-// postpone handles an error in publishing or copying the table of a mirror. It returns nil if the
-// feed can continue without the table, and otherwise an error that the feed retries.
+// postpone handles an error in publishing or copying a table. It returns nil if the feed can
+// continue without the table for now.
 func (f *feed) postpone(t *capture, err error) error {
-	if t.copiesAtomically() || f.queries.IsClosed() {
+	mayPass := sqlState(err) == lockNotAvailable || isRedefined(err) || errors.Is(err, errNoFreeSlot)
+	if !mayPass && t.source.mirror == nil { // no listing would report the problem
+		return err
+	}
+	if f.queries.IsClosed() || len(f.tables) == 1 { // nothing could continue
 		return retry("%v", err)
 	}
 	now := wall.Now()
@@ -39,12 +44,8 @@ func (f *feed) postpone(t *capture, err error) error {
 	return nil
 }
 
-// postponeAll is postpone for an error that concerns several tables. It returns the error itself if
-// one of them is not part of a mirror.
+// postponeAll is postpone for an error that concerns several tables.
 func (f *feed) postponeAll(tables []*capture, err error) error {
-	if slices.ContainsFunc(tables, func(t *capture) bool { return t.source.mirror == nil }) {
-		return err
-	}
 	for _, t := range tables {
 		if err := f.postpone(t, err); err != nil {
 			return err
@@ -85,7 +86,7 @@ func (f *feed) followUntilDue(ctx context.Context) error {
 	}
 	f.waiting.Store(outage)
 	if next == nil {
-		return f.follow(ctx, 0, nil)
+		return f.follow(ctx, nil, nil)
 	}
 	wait := next.until.Sub(wall.Now())
 	var err error
@@ -94,7 +95,7 @@ func (f *feed) followUntilDue(ctx context.Context) error {
 	} else {
 		due := make(chan struct{})
 		defer time.AfterFunc(wait, func() { close(due) }).Stop()
-		err = f.follow(ctx, 0, due)
+		err = f.follow(ctx, nil, due)
 	}
 	if err != nil {
 		return err

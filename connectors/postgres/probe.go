@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"slices"
 	"time"
 
 	"github.com/sabot-stream/sabot/connectors/internal/endprobe"
@@ -50,33 +51,29 @@ func (s *logStream) passesProbe() bool {
 
 // answerProbe ends the probe if everything before its end has been delivered.
 func (s *logStream) answerProbe() {
-	if s.probe.id == 0 || s.open || s.rows > 0 || s.lsn < s.probe.end || !s.hasDeliveredAll() {
-		return
+	if s.probe.id != 0 && !s.open && s.lsn >= s.probe.end && s.answer(s.probe.id) {
+		s.probe = streamProbe{}
 	}
-	s.probes.Answer(s.probe.id)
-	s.probe = streamProbe{}
-	s.wake()
+}
+
+// answer ends a probe whose end the log has reached, and reports whether it could. A probe waits
+// for no copy, but a verification relies on it to see the rows that it has asked to repair.
+func (f *feed) answer(probe endprobe.ID) bool {
+	repairsKeys := func(t *capture) bool { return t.at.Repair != nil && len(t.at.Repair.Keys) > 0 }
+	if f.rows > 0 || !f.hasDeliveredLog() || slices.ContainsFunc(f.tables, repairsKeys) {
+		return false
+	}
+	f.probes.Answer(probe)
+	f.wake()
+	return true
 }
 
 // interruptForProbes ends the current read of a replication connection at each probe, until stop is
 // called.
 func (f *feed) interruptForProbes(conn net.Conn) (stop func()) {
-	stopping, stopped := make(chan struct{}), make(chan struct{})
-	go func() {
-		defer close(stopped)
-		for {
-			select {
-			case <-f.probes.Requests():
-				_ = conn.SetReadDeadline(time.Unix(1, 0)) // if the connection is closed, the read fails anyway
-			case <-stopping:
-				return
-			}
-		}
-	}()
-	return func() {
-		close(stopping)
-		<-stopped
-	}
+	return f.probes.OnRequest(func() {
+		_ = conn.SetReadDeadline(time.Unix(1, 0)) // if the connection is closed, the read fails anyway
+	})
 }
 
 // endOfCommits returns an LSN that follows all commits so far, and that the stream will reach soon.

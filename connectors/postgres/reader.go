@@ -47,8 +47,7 @@ func newReader(req connectors.LogRequest) (*reader, error) {
 	if err := f.load(); err != nil {
 		return nil, err
 	}
-	// Before the first rows, results would claim that the tables are empty.
-	r := &reader{feed: f, inTransaction: f.inTransaction() || f.lsn == 0}
+	r := &reader{feed: f, inTransaction: f.inTransaction()}
 	r.gauge = startSlotGauge(f.db, f.slot, f.log)
 	r.since.Store(wall.Now().UnixMicro())
 	return r, nil
@@ -147,12 +146,19 @@ func (r *reader) Close() error {
 }
 
 // tableReader is the connectors.Reader of a single table.
-type tableReader struct{ *reader }
+type tableReader struct {
+	*reader
+	at connectors.Position // after the rows so far
+}
 
-func (r tableReader) Read(ctx context.Context) (connectors.Chunk, error) {
+// ReachedEnd implements connectors.EndProber. The input of a Reader includes the table's copy.
+func (r *tableReader) ReachedEnd() bool { return r.reader.ReachedEnd() && !isCopying(r.at) }
+
+func (r *tableReader) Read(ctx context.Context) (connectors.Chunk, error) {
 	chunks, err := r.reader.Read(ctx)
 	if err != nil {
 		return connectors.Chunk{}, err
 	}
+	r.at = cmp.Or(chunks[0].After, r.at)
 	return chunks[0], nil
 }

@@ -13,8 +13,8 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 )
 
-// minPatience is how long the log first waits for a snapshot; see awaitSnapshot.
-const minPatience = time.Second
+// minPatience is how far the log first trails while a snapshot is pending.
+const minPatience = 200 * time.Millisecond
 
 var errNoFreeSlot = invalid("a snapshot needs a free replication slot: drop an unused one, or raise " +
 	"max_replication_slots")
@@ -35,42 +35,29 @@ func (f *feed) snapshot(ctx context.Context) error {
 	if len(tables) == 0 { // all have been postponed
 		return nil
 	}
-	begin := f.beginSnapshot
-	var turn *copyTurn
-	if f.delaysTables() {
-		begin, turn = f.awaitSnapshot, &copyTurn{began: wall.Now(), least: minTurn}
-	}
 	db, err := f.connect(ctx)
 	if err != nil {
 		return err
 	}
 	defer closeNow(db)
-	at := slot.confirmed // without a copy, a slot created by the user marks the start
-	needsSnapshot := func(t *capture) bool { return t.Position != "" || !t.source.ChangesOnly }
-	if at == 0 || slices.ContainsFunc(f.tables, needsSnapshot) {
-		at, err = begin(ctx, db, slot.exists)
-		if errors.Is(err, errNoFreeSlot) && f.lsn != 0 {
-			return f.postponeAll(tables, err)
-		} else if err != nil {
-			return err
-		}
-		if slot.exists && f.lsn == 0 { // a later snapshot still needs the log from f.lsn on
-			if err := f.takeOverSlot(ctx, at); err != nil {
-				return err
-			}
-		}
+	turn := &copyTurn{began: f.began}
+	probe := f.probes.Begin() // the snapshot follows all earlier commits
+	if f.lsn == 0 {
+		err = f.beginAtSnapshot(ctx, db, slot)
+	} else if err = f.followToSnapshot(ctx, db, turn); errors.Is(err, errNoFreeSlot) {
+		return cmp.Or(f.postponeAll(tables, err), errRestart)
 	}
-	// Catch up first, so that earlier rows and newly copied rows belong to the same database state.
-	if f.lsn != 0 {
-		if err := f.follow(ctx, at, nil); err != nil {
-			return err
-		}
+	if err != nil {
+		return err
 	}
-	f.lsn, f.history = at, historyAt(f.server.origin, at)
+	f.history = historyAt(f.server.origin, f.lsn)
 	// The tables that follow the log have just been verified.
 	fresh := slices.DeleteFunc(slices.Clone(tables), func(t *capture) bool { return t.at.follows() })
 	if err := f.verify(ctx, db, fresh); err != nil {
 		return err
+	}
+	if slices.ContainsFunc(tables, (*capture).wantsRows) { // otherwise there may be no snapshot
+		f.answer(probe)
 	}
 	if err := f.copyTables(ctx, db, tables, turn); err != nil {
 		return err
@@ -78,36 +65,111 @@ func (f *feed) snapshot(ctx context.Context) error {
 	return f.flush(ctx)
 }
 
-// awaitSnapshot is beginSnapshot for a copy that delays other tables. If open transactions keep the snapshot
-// waiting, it follows the log until they have ended, and returns errRestart: the log may have passed the
-// snapshot by then. The next attempt waits twice as long, because other transactions may always be open.
-func (f *feed) awaitSnapshot(ctx context.Context, db *pgx.Conn, temporary bool) (lsn, error) {
-	var at lsn
-	var err error
+// beginAtSnapshot opens a snapshot on db for a feed that has no place in the log yet.
+func (f *feed) beginAtSnapshot(ctx context.Context, db *pgx.Conn, slot slotState) (err error) {
+	needsSnapshot := func(t *capture) bool { return t.Position != "" || !t.source.ChangesOnly }
+	if slot.confirmed != 0 && !slices.ContainsFunc(f.tables, needsSnapshot) {
+		f.lsn = slot.confirmed // without a copy, a slot created by the user marks the start
+		return nil
+	}
+	if f.lsn, err = f.beginSnapshot(ctx, db, slot.exists); err != nil || !slot.exists {
+		return err
+	}
+	return f.takeOverSlot(ctx, f.lsn)
+}
+
+// pendingSnapshot is a snapshot that may be waiting for open transactions. The log continues
+// meanwhile, but must not pass the snapshot's LSN, which is not known yet. The server reports that
+// LSN right after it has written it, so the stream trails the end of the log by feed.patience. If
+// it passes the snapshot all the same, the feed takes another one with twice the patience.
+type pendingSnapshot struct {
+	done chan struct{} // closed once at and err are set
+	at   lsn
+	err  error
+
+	isReady bool // the feed has seen done
+	cleared lsn  // the stream may advance up to here
+}
+
+// await waits for the snapshot for at most the given time.
+func (p *pendingSnapshot) await(d time.Duration) {
+	timer := wall.NewTimer(d)
+	defer timer.Stop()
+	select {
+	case <-p.done:
+		p.isReady = true
+	case <-timer.C:
+	}
+}
+
+// followToSnapshot opens a snapshot on db, and delivers the log up to its LSN, so that earlier rows
+// and newly copied rows belong to the same state of the database.
+func (f *feed) followToSnapshot(ctx context.Context, db *pgx.Conn, turn *copyTurn) error {
+	through, err := f.serverTime(ctx)
+	if err != nil {
+		return err
+	}
+	p := &pendingSnapshot{done: make(chan struct{})}
 	attempt, cancel := context.WithCancel(ctx)
-	done := make(chan struct{})
 	go func() {
-		defer close(done)
-		at, err = f.beginSnapshot(attempt, db, temporary)
+		defer close(p.done)
+		p.at, p.err = f.beginSnapshot(attempt, db, true)
 	}()
 	defer func() {
 		cancel()
-		<-done
+		<-p.done
 	}()
-	timer := wall.NewTimer(f.patience)
-	defer timer.Stop()
+	p.await(f.patience)
+	isLate, streamed := !p.isReady, wall.Now()
+	if p.isReady && p.err != nil {
+		return p.err
+	}
+	if err := f.follow(ctx, p, nil); err != nil {
+		return err
+	}
+	f.patience = minPatience
+	// A long time in the log, for a backlog or for open transactions, must not earn a long turn.
+	turn.began = turn.began.Add(max(0, wall.Now().Sub(streamed)-minProbedTurn))
+	if isLate { // the stream has verified a catalog that may be older than the snapshot
+		if err := f.verify(ctx, f.queries, f.followingTables()); err != nil {
+			return err
+		}
+	}
+	f.through, f.hasHeartbeat = max(f.through, through), true
+	return f.flush(ctx)
+}
+
+// limit is called before the stream advances to an LSN. It returns the LSN of the snapshot at which
+// the stream must stop, or 0 if there is none yet.
+func (s *logStream) limit(ctx context.Context, at lsn) (lsn, error) {
+	p := s.snapshot
+	switch {
+	case p == nil:
+		return 0, nil
+	case p.isReady:
+		return p.at, nil
+	case at > p.cleared:
+		end, err := s.endOfLog(ctx)
+		if err != nil {
+			return 0, err
+		}
+		p.cleared = max(at, end)
+		p.await(s.patience)
+	}
 	select {
-	case <-done:
-		f.patience = minPatience
-		return at, err
-	case <-timer.C:
+	case <-p.done:
+		p.isReady = true
+	default:
+		return 0, nil
 	}
-	f.patience *= 2
-	if err := f.follow(ctx, 0, done); err != nil {
-		return 0, err
+	switch {
+	case p.err != nil:
+		return 0, p.err
+	case p.at <= s.lsn: // at the same LSN, it may have read the transaction that commits there
+		s.patience *= 2
+		return 0, errRestart
 	}
-	<-done
-	return 0, cmp.Or(err, f.restart(ctx))
+	return p.at, nil
 }
 
 // prepare checks the tables that have not been read yet and publishes them. It returns the state of
@@ -147,11 +209,13 @@ func (f *feed) prepare(ctx context.Context) (slotState, error) {
 			return slot, fmt.Errorf("source %q: %w", t.Name, err)
 		}
 		if sql := t.source.publishTable(c); sql != "" {
-			err := publishSafely(ctx, f.queries, c.table, sql)
+			err := publishSafely(ctx, f.queries, c.table, setLockTimeout(f.publishingWait(ctx, c.OID))+"; "+sql)
 			if sqlState(err) == uniqueViolation || sqlState(err) == duplicateObject {
 				return slot, errRestart // another job was faster
 			} else if err != nil {
-				return slot, fmt.Errorf("source %q: %s: %w", t.Name, sql, err)
+				if err := f.postpone(t, fmt.Errorf("source %q: %s: %w", t.Name, sql, err)); err != nil {
+					return slot, err
+				}
 			}
 			slot.confirmed = 0 // the log before this point cannot be decoded with the publication
 		}

@@ -59,10 +59,9 @@ func (s Source) Capabilities() connectors.SourceCapabilities {
 	capture := &connectors.Capture{Log: address + " " + s.Slot, ChangesOnly: s.ChangesOnly, InsertsOnly: s.InsertsOnly}
 	capture.Copying, capture.HasTimes = isCopying, true
 	capture.CopiesAgain = s.mirrors()
-	if s.mirror == nil {
-		capture.Refresh = s.refresh
-	} else {
-		capture.Repair = s.repair
+	capture.CopyKind = copyKind
+	if s.mirrors() {
+		capture.Refresh, capture.Repair = s.refresh, s.repair
 	}
 	// The location leaves out the server, whose address may change.
 	return connectors.SourceCapabilities{Location: "postgres " + name + " " + s.Table, Capture: capture}
@@ -194,7 +193,7 @@ func (s Source) Open(ctx context.Context, req connectors.OpenRequest) (connector
 		return nil, err
 	}
 	r.feed.tables[0].anyKey = true
-	return tableReader{r}, nil
+	return &tableReader{r, req.Position}, nil
 }
 
 // logRequest returns the request for a reader of one table.

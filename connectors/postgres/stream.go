@@ -32,7 +32,7 @@ var errCaughtUp = errors.New("the log has reached the snapshot")
 // logStream is the state of one replication connection.
 type logStream struct {
 	*feed
-	stopAt    lsn // 0: never
+	snapshot  *pendingSnapshot // at which it stops; may be nil
 	interrupt <-chan struct{}
 
 	// A message must not cost time for each table, so these select the tables that it concerns.
@@ -60,10 +60,10 @@ type logStream struct {
 	verifiedTime int64
 }
 
-// follow reads the log, up to stopAt unless that is 0. Once interrupt is closed, it stops between two
-// transactions.
-func (f *feed) follow(ctx context.Context, stopAt lsn, interrupt <-chan struct{}) (err error) {
-	s := &logStream{feed: f, stopAt: stopAt, interrupt: interrupt, streamed: checksum(f.publications(true))}
+// follow reads the log, up to a snapshot unless that is nil. Once interrupt is closed, it stops
+// between two transactions.
+func (f *feed) follow(ctx context.Context, snapshot *pendingSnapshot, interrupt <-chan struct{}) (err error) {
+	s := &logStream{feed: f, snapshot: snapshot, interrupt: interrupt, streamed: checksum(f.publications(true))}
 	if err := s.verifyAll(ctx); err != nil {
 		return err
 	}
@@ -254,8 +254,7 @@ func (s *logStream) verifyAll(ctx context.Context) error {
 
 // verifyUpTo verifies the tables that follow the log, which has been seen to end at end.
 func (s *logStream) verifyUpTo(ctx context.Context, end lsn) error {
-	following := slices.DeleteFunc(slices.Clone(s.tables), func(t *capture) bool { return !t.at.follows() })
-	if err := s.verify(ctx, s.queries, following); err != nil {
+	if err := s.verify(ctx, s.queries, s.followingTables()); err != nil {
 		return err
 	}
 	s.verified = end
@@ -358,8 +357,12 @@ func (s *logStream) advance(ctx context.Context, at lsn) error {
 	if err := s.replayTo(ctx, at); err != nil || s.replay != nil {
 		return err
 	}
-	if s.stopAt != 0 {
-		at = min(at, s.stopAt)
+	stopAt, err := s.limit(ctx, at)
+	if err != nil {
+		return err
+	}
+	if stopAt != 0 {
+		at = min(at, stopAt)
 	}
 	if at > s.lsn {
 		for _, t := range s.stepped {
@@ -376,7 +379,7 @@ func (s *logStream) advance(ctx context.Context, at lsn) error {
 		}
 		s.resyncing = nil
 	}
-	if s.lsn = max(s.lsn, at); s.stopAt != 0 && s.lsn >= s.stopAt {
+	if s.lsn = max(s.lsn, at); stopAt != 0 && s.lsn >= stopAt {
 		return errCaughtUp
 	}
 	select {

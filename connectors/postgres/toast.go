@@ -54,7 +54,7 @@ func (s *logStream) detoast(ctx context.Context, t *capture, op string) (*tuple,
 	switch {
 	case isRedefined(err):
 		return nil, errRestart // the verification of the catalog names the change
-	case t.Isolated && sqlState(err) == lockNotAvailable: // the other tables must not wait any longer
+	case t.source.mirrors() && sqlState(err) == lockNotAvailable: // the other tables must not wait any longer
 		return nil, s.resnapshot(ctx, t, "it is locked, and the log omits a value")
 	case err != nil:
 		return nil, fmt.Errorf("read a value that the log of table %s omits: %w", t.source.Table, err)

@@ -49,6 +49,26 @@ func (t *Tracker) ReachedEnd() bool {
 // Requests returns a channel that is signaled by each probe that Begin has yet to return.
 func (t *Tracker) Requests() <-chan struct{} { return t.requests }
 
+// OnRequest calls wake on another goroutine for each signal of Requests, until stop is called.
+func (t *Tracker) OnRequest(wake func()) (stop func()) {
+	stopping, stopped := make(chan struct{}), make(chan struct{})
+	go func() {
+		defer close(stopped)
+		for {
+			select {
+			case <-t.requests:
+				wake()
+			case <-stopping:
+				return
+			}
+		}
+	}()
+	return func() {
+		close(stopping)
+		<-stopped
+	}
+}
+
 // Sleep waits for d or the next probe. It returns an error only if ctx has ended.
 func (t *Tracker) Sleep(ctx context.Context, d time.Duration) error {
 	timer := clock.Real().NewTimer(d)

@@ -31,7 +31,7 @@ type Delivery struct {
 	InTransaction bool
 	CaughtUp      bool      // the log had nothing more when its end was last looked up
 	Since         time.Time // when the last transaction was committed
-	// Answers is the probe that began before that lookup, if CaughtUp is set. It is 0 if there was none.
+	// Answers is a probe whose end the log has reached with this delivery, or 0.
 	Answers endprobe.ID
 }
 
@@ -204,13 +204,21 @@ func (r *Reader) Close() error {
 }
 
 // TableReader is the connectors.Reader of a Reader that has a single table.
-type TableReader struct{ *Reader }
+type TableReader struct {
+	*Reader
+	Copying  func(connectors.Position) bool // as in connectors.Capture
+	Position connectors.Position            // after the rows so far
+}
+
+// ReachedEnd implements connectors.EndProber. The input of a Reader includes the table's copy.
+func (r *TableReader) ReachedEnd() bool { return r.Reader.ReachedEnd() && !r.Copying(r.Position) }
 
 // Read implements connectors.Reader.
-func (r TableReader) Read(ctx context.Context) (connectors.Chunk, error) {
+func (r *TableReader) Read(ctx context.Context) (connectors.Chunk, error) {
 	chunks, err := r.Reader.Read(ctx)
 	if err != nil {
 		return connectors.Chunk{}, err
 	}
+	r.Position = cmp.Or(chunks[0].After, r.Position)
 	return chunks[0], nil
 }

@@ -78,11 +78,9 @@ func (s *activeSplit) capturedTable() connectors.CapturedTable {
 		State:    s.state,
 		SkipLost: s.in.spec.SkipLost,
 
-		Described:      s.in.described,
-		AtomicSnapshot: s.in.normalized() && !s.in.hidden,
-		KeepsInvalid:   s.in.normalized(),
-		Isolated:       s.in.isMirrored(),
-		NeedsTimes:     s.in.spec.History != "" || s.in.changes().ChangeTimeColumn != "",
+		Described:    s.in.described,
+		KeepsInvalid: s.in.normalized(),
+		NeedsTimes:   s.in.spec.History != "" || s.in.changes().ChangeTimeColumn != "",
 	}
 	if s.in.spec.Capture != nil {
 		t.Key = s.in.spec.Capture.Key
@@ -105,9 +103,18 @@ func (s *activeSplit) inSnapshot() bool {
 		return false
 	case c.Copying == nil: // once the reader has begun, InTransaction covers the snapshot
 		return s.position == "" && s.isBehind()
-	default: // a reader that only adds columns lets the results advance
-		return c.Copying(s.position) && (s.log.inTransaction() || s.in.hidden || !s.in.normalized())
+	case !c.Copying(s.position):
+		return s.skipsRounds
 	}
+	return s.skipsRounds || s.copyKind() != connectors.RefreshingCopy
+}
+
+// copyKind describes the copy of a split that is not mirrored, and owes rows.
+func (s *activeSplit) copyKind() connectors.CopyKind {
+	if kind := s.in.capture.CopyKind; kind != nil {
+		return kind(s.position)
+	}
+	return connectors.FirstCopy
 }
 
 // owesRows reports whether the reader has yet to complete a copy of the table, or of some columns.
@@ -119,9 +126,11 @@ func (s *activeSplit) owesRows() bool {
 	return c != nil && c.Copying != nil && c.Copying(s.position)
 }
 
-// holdsSinks reports whether sinks must wait while the split is inSnapshot. A plain copy of a table
-// may grow visibly.
-func (s *activeSplit) holdsSinks() bool { return s.in.normalized() }
+// holdsSinks reports whether sinks must wait while the split is inSnapshot. The first plain copy of
+// a table may grow visibly.
+func (s *activeSplit) holdsSinks() bool {
+	return s.in.normalized() || (s.owesRows() && s.copyKind() == connectors.ReplacingCopy)
+}
 
 // attachChanges turns the changes of a chunk into the last columns of its rows, if the source has changes.
 func (s *activeSplit) attachChanges(chunk *connectors.Chunk, clock clock.Clock) error {

@@ -164,6 +164,11 @@ func (l *sourceLane) noteRead(splits []*activeSplit, hasRecords bool) {
 			if p.reached || s.hasCaughtUpWith(splits[0].openedAt) {
 				l.endBacklog(s)
 			}
+		case !p.reached && s.reached < l.rounds.open && s.inSnapshot() && s.owesRows():
+			// A reader cannot answer while all of its tables wait for a snapshot.
+			l.noteCopy(s, true)
+			l.reach(s)
+			s.skipsRounds = true
 		case !p.reached || p.round < l.rounds.open:
 			// A truncation may have kept the reader from being probed in this round.
 		case p.copies:
@@ -188,6 +193,7 @@ func (l *sourceLane) noteCopy(s *activeSplit, owesRows bool) {
 		l.dirty.Store(true) // some results may wait only for this split
 	}
 	s.awaitsCopy = owesRows
+	s.skipsRounds = false
 }
 
 // reach records that a split has reached the end of the open round, or has ended.

@@ -128,6 +128,9 @@ type activeSplit struct {
 	assigned []assignedTimes    // by assigner
 	splitState
 	awaitsCopy bool // it owed rows when it last reached the end of its log
+	// skipsRounds means that a round has ended during its snapshot, before its reader has answered. Its
+	// results stay held until then.
+	skipsRounds bool
 
 	waits    bool                // blocked until its predecessors end
 	settled  bool                // it has ended, and its successors are known

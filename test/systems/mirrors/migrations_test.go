@@ -3,11 +3,13 @@ package mirrors
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/internal/testutil/mysqltest"
 	"github.com/sabot-stream/sabot/internal/testutil/servertest"
+	"github.com/sabot-stream/sabot/run"
 )
 
 // migrateUnderScript changes the tables that the views of a script read. retype widens a column of
@@ -72,4 +74,36 @@ func TestMigrationsUnderAScript(t *testing.T) {
 			migrateUnderScript(t, isDeclared, source, db.Exec, "alter table %s modify %s bigint")
 		})
 	}
+}
+
+// While an open transaction delays the copies after a migration and an edit, the other views answer
+// fresh reads. The table lone has a slot of its own, whose reader has nothing else to read.
+func TestCopyHoldsOnlyItsReaders(t *testing.T) {
+	db := servertest.StartPostgres(t).Database(t)
+	t.Parallel()
+	t.Cleanup(db.DropSlots)
+	for _, table := range []string{"a", "b", "c"} {
+		db.Exec("create table "+table+" (id int primary key, x int, y int)", "insert into "+table+" values (1, 2, 3)")
+	}
+	r := &mirrorRig{}
+	r.define(t, func() string {
+		source := fmt.Sprintf("connector = 'postgres', url = '%s', create = true", db.URL)
+		return fmt.Sprintf("create mirror db from (%s); create table lone with (%[1]s, table = 'c', slot = 'lone');", source)
+	})
+	views := []string{"ax as select max(x) from a", "bx as select max(x) from b", "cx as select max(x) from lone"}
+	r.runWith(views...)
+	db.Exec("alter table b alter x type int using x + 10", "alter table c alter x type int using x + 20")
+	other := db.For(t)
+	other.Exec("begin", "select txid_current()")
+	r.setViews(append(views, "ay as select max(y) from a")...)
+	job := r.background(run.Run)
+	const fresh = "set max_staleness = 0; set search_path = meters; "
+	r.await(func() string { return strings.TrimPrefix(r.ask(fresh+"table ax"), "2") }, job)
+	db.Exec("update a set x = 5")
+	r.expect(fresh+"table ax", "5")
+	r.expect("select * from meters.bx, meters.cx", "2,2")
+
+	other.Exec("commit")
+	r.expect(fresh+"select * from ay, bx, cx", "3,12,22")
+	job.Kill()
 }
