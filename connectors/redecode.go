@@ -16,10 +16,11 @@ const (
 	Fragment  = "it is a fragment of malformed input, not one record"
 )
 
-// Redecoder is a Source whose bad records can be replayed.
+// Redecoder is a Source whose bad records can be replayed, and decoded again with fewer columns.
 type Redecoder interface {
 	// Redecode returns a decoder for the bad records of a split, which may no longer exist. It uses
-	// the source's current options. The request is as for Open, but its Split has only an ID.
+	// the source's current options. The request is as for Open, but its Split has only an ID, and
+	// its Schema may have no columns.
 	Redecode(context.Context, OpenRequest) (RedecodeFunc, error)
 }
 

@@ -141,7 +141,7 @@ type SchemaUse struct {
 
 // BadRecord is a record that could not be decoded. It becomes a dead letter.
 type BadRecord struct {
-	Raw      []byte // as read, truncated to 64 KiB
+	Raw      []byte // as read; its dead letter keeps up to MaxRaw bytes
 	Position string // human-readable: "line 17", "row 120 of row group 3"
 	Reason   string
 	Column   string // the column with the bad value; empty: the whole record is bad
@@ -151,6 +151,9 @@ type BadRecord struct {
 	Context []byte
 	// Incomplete says why Raw is not exactly one whole record, which rules out a replay.
 	Incomplete string
+	// Row is the number that the record's row would have in Chunk.Rows, counted from 1. If a
+	// Redecoder sets both Row and Column, the results that use none of the bad values still get the row.
+	Row int
 }
 
 // Predicate is a pushed-down filter for late materialization. A columnar reader may decode Columns

@@ -42,17 +42,13 @@ func KeepsRows(err error) bool {
 // Record returns the dead letter for a message, which it copies. The position is human-readable, as
 // in "partition 3, offset 17".
 func (b *Bad) Record(message []byte, position string) connectors.BadRecord {
-	r := connectors.BadRecord{
-		Raw:      slices.Clone(message[:min(len(message), connectors.MaxRaw)]),
+	return connectors.BadRecord{
+		Raw:      slices.Clone(message),
 		Position: position,
 		Reason:   b.Reason,
 		Column:   b.Column,
 		Remedy:   b.Remedy,
 	}
-	if len(message) > connectors.MaxRaw {
-		r.Incomplete = connectors.Truncated
-	}
-	return r
 }
 
 // Refusal returns the error as a sink's refusal of the row with the given index.

@@ -162,7 +162,7 @@ func (r *textReader) Read(ctx context.Context) (connectors.Chunk, error) {
 			if !formats.KeepsRows(err) {
 				r.build.Truncate(n)
 			}
-			raw += min(len(rec), keepRaw)
+			raw += len(rec)
 			c.Bad = append(c.Bad, r.badRecord(rec, whole, line, err))
 		}
 	}
@@ -340,7 +340,8 @@ func (s Source) checkHeader(path string, schema *arrow.Schema, header []string) 
 // badRecord describes an undecodable record and suggests the source option that may fix it.
 func (r *textReader) badRecord(rec []byte, whole bool, line int64, err error) connectors.BadRecord {
 	bad := connectors.BadRecord{
-		Raw:      slices.Clone(rec[:min(len(rec), keepRaw)]),
+		Raw:      slices.Clone(rec),
+		Row:      r.build.Len() + 1,
 		Position: fmt.Sprintf("line %d", line),
 		Reason:   err.Error(),
 		Remedy:   "describe the files with the options format and csv, as in csv.comma = ';'",
@@ -351,7 +352,7 @@ func (r *textReader) badRecord(rec []byte, whole bool, line int64, err error) co
 	if b := formats.AsBad(err); b != nil && b.Column != "" {
 		bad.Column, bad.Remedy = b.Column, b.Remedy
 	}
-	if len(rec) > keepRaw || errors.Is(err, errTooLong) {
+	if errors.Is(err, errTooLong) {
 		bad.Incomplete = connectors.Truncated
 	} else if !whole {
 		bad.Incomplete = connectors.Fragment

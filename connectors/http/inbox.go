@@ -280,7 +280,11 @@ func (b *inbox) flush() {
 	c := chunk{unknown: b.unknown, schemas: b.schemas.Take(), removed: formats.TakeRemoved(b.decoder)}
 	for i, r := range b.buffered {
 		to += r.rows
-		c.bad, c.last = append(c.bad, r.bad...), r.number
+		for _, bad := range r.bad {
+			bad.Row = max(0, bad.Row-from) // it was counted in all buffered rows
+			c.bad = append(c.bad, bad)
+		}
+		c.last = r.number
 		if r.id != (digest{}) {
 			c.ids = append(c.ids, r.id)
 		}

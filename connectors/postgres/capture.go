@@ -275,6 +275,7 @@ func (d *decoder) reject(t *capture, row *tuple, column, reason, remedy string) 
 		Column:   column,
 		Remedy:   remedy,
 		Context:  t.save(row),
+		Row:      t.changes.Len() + 1,
 	})
 	d.rows, d.bytes = d.rows+1, d.bytes+len(raw)
 }

@@ -54,7 +54,9 @@ func (d decoder) chunk(ctx context.Context, y yield, after connectors.Position) 
 		}
 		if bad := formats.AsBad(err); bad != nil {
 			to.Truncate(n)
-			chunk.Bad = append(chunk.Bad, d.deadLetter(bad, y, i, after))
+			record := d.deadLetter(bad, y, i, after)
+			record.Row = n + 1
+			chunk.Bad = append(chunk.Bad, record)
 			continue
 		} else if err != nil {
 			return connectors.Chunk{}, err

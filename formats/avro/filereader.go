@@ -263,6 +263,7 @@ func (r *fileReader) rejectRest(raw []byte, why string) {
 func (r *fileReader) reject(raw []byte, why *formats.Bad) {
 	r.bad = append(r.bad, why.Record(raw, fmt.Sprintf("record %d of the block at byte %d", r.index+1, r.start)))
 	r.bad[len(r.bad)-1].Context = r.saved
+	r.bad[len(r.bad)-1].Row = r.rows + 1
 	r.badBytes += len(raw) + len(r.saved)
 }
 

@@ -147,7 +147,7 @@ func (n *Node) bindPruned(before *Node, inputs []*Node, schema *arrow.Schema, li
 // liveness analysis: a column is live if a node reads it, or passes it on to a live column. All columns
 // of the nodes that keepsAll selects are live. If visit is not nil, it is called for each input of each
 // node, with the columns that the node needs from it.
-func liveColumns(nodes []*Node, keepsAll func(*Node) bool, visit func(*Node, uses)) []uses {
+func liveColumns(nodes []*Node, keepsAll func(*Node) bool, visit func(n *Node, input int, needed uses)) []uses {
 	used, late := make([]uses, len(nodes)), make([]uses, len(nodes)) // late: for late outputs
 	for i := range used {
 		used[i], late[i] = uses{}, uses{}
@@ -168,7 +168,7 @@ func liveColumns(nodes []*Node, keepsAll func(*Node) bool, visit func(*Node, use
 				needed.addAll(used[id])
 			}
 			if visit != nil {
-				visit(n, needed)
+				visit(n, i, needed)
 			}
 			needed.addAll(late[id]) // late rows have the columns of the input
 			of := &used[in]
@@ -187,7 +187,7 @@ func liveColumns(nodes []*Node, keepsAll func(*Node) bool, visit func(*Node, use
 
 // recordUses sets Node.Uses.
 func recordUses(nodes []*Node) {
-	liveColumns(nodes, func(*Node) bool { return false }, func(n *Node, needed uses) {
+	liveColumns(nodes, func(*Node) bool { return false }, func(n *Node, _ int, needed uses) {
 		n.Uses = append(n.Uses, slices.Sorted(maps.Keys(needed)))
 	})
 }

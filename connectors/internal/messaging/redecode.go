@@ -26,9 +26,12 @@ func RejectMessage(why *formats.Bad, message []byte, where string, metadata any)
 // Reject is like RejectMessage for the record that Next has just returned.
 func (u *Unpacker) Reject(why *formats.Bad, record []byte, where string, metadata any) connectors.BadRecord {
 	if u.Taken == 1 && !u.more && bytes.Equal(record, u.message) {
-		return RejectMessage(why, record, where, metadata)
+		bad := RejectMessage(why, record, where, metadata)
+		bad.Row = u.row
+		return bad
 	}
 	bad := why.Record(record, u.Locate(where))
+	bad.Row = u.row
 	bad.Context, _ = json.Marshal(saved[any]{Metadata: metadata})
 	if u.fragment {
 		bad.Incomplete = connectors.Fragment

@@ -50,6 +50,7 @@ type Unpacker struct {
 	splitter jsonstream.Splitter
 	message  []byte
 	fragment bool   // the last record could not be decompressed or split
+	row      int    // of the last record in its builder; see connectors.BadRecord
 	rest     []byte // follows record; nil if the message is not split
 	more     bool   // record or err is set
 	record   []byte
@@ -147,6 +148,7 @@ func (u *Unpacker) More() bool { return u.more }
 // builder back. A *formats.Bad consumes the record, whereas any other error leaves it for a retry.
 func (u *Unpacker) Next(to *batch.Builder, decode func(record []byte) error) (record []byte, err error) {
 	rows := to.Len()
+	u.row = rows + 1
 	u.fragment = u.err != nil
 	record, err = u.record, u.err
 	if err == nil {

@@ -314,6 +314,7 @@ func (b *builder) lane(ctx context.Context, st *planner.Stage, i int) error {
 			readerState:  b.readerState(),
 		}
 		l.summary = l.summaryAtBarrier
+		l.sourceEdges = map[int][]sourceEdge{}
 		b.set.sources = append(b.set.sources, l)
 		heads, err := b.wire(ctx, st, &l.lane)
 		if err != nil {
@@ -326,7 +327,7 @@ func (b *builder) lane(ctx context.Context, st *planner.Stage, i int) error {
 			}
 			l.replay = newReplayer(b.opt.Bucket, &b.set.manifest, b.set.group, l, b.pacer, outlets)
 		}
-		return b.splits(st, l, heads)
+		return b.splits(ctx, st, l, heads)
 	}
 	// A keyed lane resumes at the committed watermarks, which are equal for all of its partitions.
 	s := b.stages[st.ID]
@@ -380,7 +381,7 @@ func (b *builder) delayedInputs(st *planner.Stage, committed []base.Time) map[in
 
 // splits creates a lane's source inputs and assigns the group's splits round-robin. Ended splits
 // need a lane too, because every report must cover them.
-func (b *builder) splits(st *planner.Stage, l *sourceLane, heads map[int][]target) error {
+func (b *builder) splits(ctx context.Context, st *planner.Stage, l *sourceLane, heads map[int][]target) error {
 	// Each lane repeats this walk in the same order, so all lanes agree on the owner of a split.
 	// Ended splits do not advance k, because they would skew the balance of the remaining work.
 	k, twinLane := 0, map[checkpoint.TwinKey]int{}
@@ -421,6 +422,7 @@ func (b *builder) splits(st *planner.Stage, l *sourceLane, heads map[int][]targe
 		if in.time, err = stateless.NewTimeAssigner(src.Spec.TimeSpec(), src.Out.Columns); err != nil {
 			return fmt.Errorf("source %q: %w", src.Spec.Name, err)
 		}
+		in.router = l.newRouter(ctx, b.opt.Graph, in)
 		l.connectAssigners(in, src.Watermarks)
 		// The source has its own committed watermark, because the splits that raised it may be
 		// gone.

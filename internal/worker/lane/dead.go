@@ -12,7 +12,6 @@ import (
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/decimal"
 	"github.com/sabot-stream/sabot/arrow/types"
-	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/storage/deadletter"
 )
@@ -170,18 +169,6 @@ func (d *deadLetters) key(operator string, key map[string]any, at base.Time, rea
 		Key:      key,
 		Time:     at.UTC().Format(time.RFC3339Nano),
 	}, "", "")
-}
-
-// record dead-letters a record that could not be decoded.
-func (d *deadLetters) record(source *recorder, split string, r connectors.BadRecord) error {
-	l := deadletter.Letter{Operator: source.source.Spec.Name, Reason: r.Reason, Split: split, Position: r.Position}
-	source.saveRaw(&l, r)
-	if utf8.Valid(r.Raw) {
-		l.Raw = string(r.Raw)
-	} else {
-		l.RawBytes = r.Raw
-	}
-	return d.add(l, r.Column, r.Remedy)
 }
 
 // take returns and resets the collected lines, their count and their causes.

@@ -38,6 +38,8 @@ type lane struct {
 
 	heldInputs map[*node]*heldInput // of the joins with the current rows of a table
 
+	sourceEdges map[int][]sourceEdge // source lanes only, by the id of the source
+
 	summary    func(source string) timers.Source // source lanes only; see exchange.Producer
 	watermarks []base.Time                       // keyed stages only, by input; watermark is their minimum
 

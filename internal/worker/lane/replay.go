@@ -11,7 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/apache/arrow-go/v18/arrow/array"
+	"github.com/apache/arrow-go/v18/arrow"
 	"google.golang.org/protobuf/proto"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
@@ -23,7 +23,6 @@ import (
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/planner"
 	"github.com/sabot-stream/sabot/internal/storage/deadletter"
-	"github.com/sabot-stream/sabot/internal/worker/pack"
 	"github.com/sabot-stream/sabot/objstore"
 )
 
@@ -154,7 +153,8 @@ func (r *replayer) step(ctx context.Context) (err error) {
 		at.Accepted += accepted
 		if source := letters[0].Record.Source; source != "" {
 			in, _ := r.inputOf(source) // it has just taken them
-			in.counts.replayed += accepted
+			branch, _ := in.router.branchOf(letters[0].Record.Results)
+			in.router.count(in.router.blamed(branch), counts{replayed: accepted})
 		}
 	}
 	if at.Line += uint32(lines); int(at.Line) >= len(r.lines) {
@@ -196,7 +196,8 @@ func nextLetters(lines [][]byte) (letters []*deadletter.Letter, n int) {
 }
 
 func sameOrigin(a, b *deadletter.Letter) bool {
-	return a.Split == b.Split && a.Record.Source == b.Record.Source && a.Record.Sink == b.Record.Sink
+	return a.Split == b.Split && a.Record.Source == b.Record.Source && a.Record.Sink == b.Record.Sink &&
+		slices.Equal(a.Record.Results, b.Record.Results)
 }
 
 // replay decodes letters of one split, and passes their rows to the operators.
@@ -211,7 +212,19 @@ func (r *replayer) replay(ctx context.Context, letters []*deadletter.Letter) err
 	if err != nil {
 		return r.keep(err, letters...)
 	}
-	decode, build := r.decoder(ctx, in, letters[0].Split), batch.NewBuilder(in.schema)
+	branch, err := in.router.branchOf(letters[0].Record.Results)
+	if err != nil {
+		return r.keep(err, letters...)
+	}
+	var only []*planner.Branch
+	columns := in.schema
+	if branch != nil {
+		only = append(only, branch)
+		if own := in.router.source.ColumnsFor(branch); own.NumFields() > 0 { // a builder needs a column to count rows
+			columns = own
+		}
+	}
+	decode, build := letterDecoder(in, letters[0].Split, columns), batch.NewBuilder(columns)
 	var retried []*deadletter.Letter
 	for _, letter := range letters {
 		switch err := decode(build, letter); {
@@ -231,14 +244,15 @@ func (r *replayer) replay(ctx context.Context, letters []*deadletter.Letter) err
 	if len(retried) == 0 {
 		return nil
 	}
-	columns := build.Build()
-	defer pack.Release(columns)
+	rows, err := widen(build, columns, in.schema, len(retried))
+	if err != nil {
+		return err
+	}
 	// The rows get a temporary split, whose watermark is discarded. They sort after all other rows.
 	split := resumed(in, &pb.Split{Id: letters[0].Split, Ordinal: math.MaxUint64})
 	in.recorder.retried = retried
 	defer func() { in.recorder.retried = nil }()
-	rows := array.NewRecordBatch(in.schema, columns, int64(len(retried)))
-	return r.lane.take(split, connectors.Chunk{Rows: rows}, r.lane.clock.Now())
+	return r.lane.take(split, connectors.Chunk{Rows: rows}, 0, only, r.lane.clock.Now())
 }
 
 // keep writes letters again, with the reason for which their replay failed or was refused.
@@ -246,7 +260,10 @@ func (r *replayer) keep(why error, letters ...*deadletter.Letter) error {
 	for _, l := range letters {
 		l.Refused = why.Error()
 		if formats.AsBad(why) != nil {
-			l.Operator, l.Reason, l.Refused = l.Record.Source, why.Error(), ""
+			l.Reason, l.Refused = why.Error(), ""
+			if l.Record.Results == nil {
+				l.Operator = l.Record.Source
+			}
 		}
 		if err := r.lane.dead.keep(l); err != nil {
 			return err
@@ -280,15 +297,10 @@ func (r *replayer) finalized(in *sourceInput, n *planner.Node) bool {
 	return in.sent == base.EndOfTime || checkpoint.StageWatermark(stage, n.Inputs...) == base.EndOfTime
 }
 
-// decoder returns a function that appends the rows of a letter.
-func (r *replayer) decoder(ctx context.Context, in *sourceInput,
-	split string) func(*batch.Builder, *deadletter.Letter) error {
+// letterDecoder returns a function that appends the rows of a letter.
+func letterDecoder(in *sourceInput, split string, columns *arrow.Schema) func(*batch.Builder, *deadletter.Letter) error {
 	open := sync.OnceValues(func() (connectors.RedecodeFunc, error) {
-		source, ok := in.impl.(connectors.Redecoder)
-		if !ok {
-			return nil, connectors.ErrNoContext
-		}
-		return source.Redecode(ctx, in.request(r.lane.request, connectors.Split{ID: connectors.SplitID(split)}))
+		return in.router.redecode(connectors.SplitID(split), columns)
 	})
 	var outage error // fails the rest of the batch without further timeouts
 	return func(to *batch.Builder, l *deadletter.Letter) error {

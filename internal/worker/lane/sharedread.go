@@ -2,6 +2,7 @@ package lane
 
 import (
 	"cmp"
+	"errors"
 	"maps"
 	"slices"
 	"time"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/base"
 )
 
 // sharedRead holds the options of a reader whose rows serve several twin sources.
@@ -20,6 +22,7 @@ type sharedRead struct {
 	dictionaries bool
 	eventTime    bool
 	timeColumn   string
+	isUniform    bool // each twin reads all of schema
 }
 
 // shareReads sets sourceInput.shared. Twins cannot share a reader if they have inferred different types for a
@@ -102,6 +105,7 @@ func newSharedRead(host *sourceInput, twins []*sourceInput) *sharedRead {
 		}
 	}
 	r.schema = arrow.NewSchema(fields, new(host.requested().Metadata()))
+	r.isUniform = !slices.ContainsFunc(twins, func(in *sourceInput) bool { return !in.requested().Equal(r.schema) })
 	return r
 }
 
@@ -112,6 +116,37 @@ func (r *sharedRead) widen(req connectors.OpenRequest) connectors.OpenRequest {
 	req.EventTime, req.TimeColumn = r.eventTime, r.timeColumn
 	req.Predicate, req.Excludes = nil, nil
 	return req
+}
+
+// sharesReads reports whether the split's reader returns the columns of its twins too.
+func (s *activeSplit) sharesReads() bool { return s.in.shared != nil && !s.alone }
+
+// mayConcernOneTwin reports whether a shared read may have failed because of a column that only some
+// twins read, as when a file lacks it. Each twin must then repeat the read with its own columns.
+func (s *activeSplit) mayConcernOneTwin(chunk connectors.Chunk, err error) bool {
+	if !s.sharesReads() || s.in.shared.isUniform {
+		return false
+	}
+	if aside, ok := errors.AsType[*connectors.SetAside](err); ok {
+		return !aside.Interrupted
+	}
+	if err != nil {
+		return base.KindOf(err) == base.Invalid && !errors.As(err, new(*connectors.Lost))
+	}
+	if s.in.normalized() { // Its bad records have bad keys, which all twins read.
+		return false
+	}
+	hasBadValues := false
+	for _, bad := range chunk.Bad {
+		if bad.Column != "" && !s.in.mayBeUsable(bad) {
+			return true
+		}
+		hasBadValues = hasBadValues || bad.Column != ""
+	}
+	if hasBadValues { // A file cannot decode the number of a row again, for example.
+		_, err = s.in.router.redecode(s.id, s.in.shared.schema)
+	}
+	return err != nil
 }
 
 // narrow returns the part of a chunk that one twin reads. The caller must release the rows of both.

@@ -20,6 +20,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/base/secret"
 	"github.com/sabot-stream/sabot/internal/codec/changecodec"
 	"github.com/sabot-stream/sabot/internal/operators/stateless"
+	"github.com/sabot-stream/sabot/internal/planner"
 	"github.com/sabot-stream/sabot/internal/worker/pack"
 )
 
@@ -36,8 +37,11 @@ func (l *sourceLane) read(ctx context.Context, s *activeSplit) error {
 	if ctx.Err() == nil {
 		l.readFailures.note(cohort[0], chunk, err, l.clock.Now)
 	}
-	if chunk.Rows != nil && s.in.shared != nil {
+	if chunk.Rows != nil && s.sharesReads() {
 		defer chunk.Rows.Release()
+	}
+	if s.mayConcernOneTwin(chunk, err) {
+		return separate(cohort)
 	}
 	for _, twin := range cohort[1:] {
 		if err := twin.follow(cohort[0]); err != nil {
@@ -52,6 +56,19 @@ func (l *sourceLane) read(ctx context.Context, s *activeSplit) error {
 		x.publishStatus()
 	}
 	l.noteRead(cohort, hasRecords)
+	return nil
+}
+
+// separate makes each split of a cohort continue from its position with a reader of its own.
+func separate(cohort []*activeSplit) error {
+	for _, s := range cohort {
+		s.alone = true
+		s.listener.Store(nil)
+		s.pollAgain()
+		if err := s.close(); err != nil {
+			return fmt.Errorf("close split %q of source %q: %w", s.id, s.in.table, err)
+		}
+	}
 	return nil
 }
 
@@ -97,7 +114,7 @@ func (l *sourceLane) receive(s *activeSplit, chunk connectors.Chunk, err error) 
 	if err != nil {
 		return inSources(l.lost(s, err), s.in.name)
 	}
-	if s.in.shared != nil {
+	if s.sharesReads() {
 		chunk = s.in.shared.narrow(chunk, s.in)
 	}
 	if err := l.noteSchemas(s.in, chunk.Schemas); err != nil {
@@ -133,12 +150,10 @@ func recordsIn(chunks ...connectors.Chunk) (n int64) {
 
 // consume processes and releases a chunk, and advances the split's position and watermark.
 func (l *sourceLane) consume(s *activeSplit, chunk connectors.Chunk) error {
-	for _, bad := range chunk.Bad {
-		if err := l.dead.record(s.in.recorder, string(s.id), bad); err != nil {
-			return err
-		}
+	usable, err := l.triage(s, chunk.Bad)
+	if err != nil {
+		return err
 	}
-	s.in.counts.dead += int64(len(chunk.Bad))
 	if chunk.FollowsGap {
 		s.in.counts.gaps++
 		l.dirty.Store(true)
@@ -180,12 +195,13 @@ func (l *sourceLane) consume(s *activeSplit, chunk connectors.Chunk) error {
 		l.dirty.Store(true)
 	}
 	s.retry = time.Time{}
-	if chunk.Rows != nil && chunk.Rows.NumRows() > 0 {
-		if err := l.take(s, chunk, now); err != nil {
-			return err
-		}
+	if usable != nil {
+		err = l.takeInOrder(s, chunk.Rows, usable, now)
 	} else if chunk.Rows != nil {
-		chunk.Rows.Release()
+		err = l.take(s, chunk, s.rows, nil, now)
+	}
+	if err != nil {
+		return err
 	}
 	s.advanceAfter(chunk)
 	if p, ok := s.in.impl.(Punctuated); ok && len(s.in.assigners) > 0 {
@@ -198,7 +214,6 @@ func (l *sourceLane) consume(s *activeSplit, chunk connectors.Chunk) error {
 	// neither.
 	s.position, s.done = chunk.After, chunk.Done
 	s.rows += n
-	s.dead += int64(len(chunk.Bad))
 	l.progress.read(n)
 	l.limit.spent(n)
 	return nil
@@ -276,8 +291,15 @@ func (l *sourceLane) removed(in *sourceInput, columns map[string]int64) {
 	}
 }
 
-// take slices an oversized chunk into batches, processes them and releases the chunk.
-func (l *sourceLane) take(s *activeSplit, chunk connectors.Chunk, now time.Time) error {
+// take slices an oversized chunk into batches, processes them and releases the chunk. first is the
+// number of its first row. Unless only is nil, the rows reach no other branches.
+func (l *sourceLane) take(s *activeSplit, chunk connectors.Chunk, first int64, only []*planner.Branch,
+	now time.Time) error {
+	to := s.in.to
+	s.in.recorder.partial = only != nil
+	if only != nil {
+		to = s.in.router.targets(only)
+	}
 	rec, sel := chunk.Rows, chunk.Selection
 	defer rec.Release()
 	for from := int64(0); from < rec.NumRows(); {
@@ -287,7 +309,7 @@ func (l *sourceLane) take(s *activeSplit, chunk connectors.Chunk, now time.Time)
 		rest.Release()
 		var here []int32
 		here, sel = batch.SplitSelection(sel, int(n))
-		if err := l.process(s, part, here, s.rows+from, now); err != nil {
+		if err := l.process(s, part, here, first+from, to, now); err != nil {
 			return err
 		}
 		from += n
@@ -297,7 +319,8 @@ func (l *sourceLane) take(s *activeSplit, chunk connectors.Chunk, now time.Time)
 
 // process turns a record into a batch with event times and pushes it through the operator chain. It
 // releases rec. sel is the reader's selection, or nil, and first is the number of the first row.
-func (l *sourceLane) process(s *activeSplit, rec arrow.RecordBatch, sel []int32, first int64, now time.Time) error {
+func (l *sourceLane) process(s *activeSplit, rec arrow.RecordBatch, sel []int32, first int64, to []target,
+	now time.Time) error {
 	normalize := batch.Normalize
 	if s.in.dictionaries {
 		normalize = batch.NormalizeKeepDictionaries
@@ -345,7 +368,7 @@ func (l *sourceLane) process(s *activeSplit, rec arrow.RecordBatch, sel []int32,
 	}
 	if b.Len() == 0 {
 		b.Release()
-	} else if err := send(s.in.to, b); err != nil {
+	} else if err := send(to, b); err != nil {
 		return err
 	}
 	s.collectTimes(now)

@@ -332,6 +332,7 @@ func (l *sourceLane) snapshot(n exchange.Snapshot) error {
 		}
 		c := p.counts[in.name]
 		p.counts[in.name] = c.plus(in.counts)
+		in.router.takeCounts(p.counts, in.counts.out)
 		in.counts = counts{}
 	}
 	for _, s := range l.splits {

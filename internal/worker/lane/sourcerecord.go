@@ -3,6 +3,7 @@ package lane
 import (
 	"fmt"
 	"hash/crc32"
+	"unicode/utf8"
 
 	"github.com/apache/arrow-go/v18/arrow/array"
 
@@ -27,6 +28,7 @@ type recorder struct {
 
 	rows    *batch.Batch         // the batch that is passing through the stage
 	retried []*deadletter.Letter // by row: the letter being replayed, if any
+	partial bool                 // rows has nulls in place of the values that its recipients do not use
 }
 
 func newRecorder(source *planner.Node) *recorder {
@@ -50,8 +52,18 @@ func newRecorder(source *planner.Node) *recorder {
 
 func (r *recorder) input() uint32 { return crc32.ChecksumIEEE([]byte(r.source.Spec.Source.Identity)) }
 
-// saveRaw completes the letter of a record that could not be decoded.
-func (r *recorder) saveRaw(l *deadletter.Letter, bad connectors.BadRecord) {
+// letterOf returns the letter of a record that could not be decoded.
+func (r *recorder) letterOf(split string, bad connectors.BadRecord) deadletter.Letter {
+	l := deadletter.Letter{Operator: r.source.Spec.Name, Reason: bad.Reason, Split: split, Position: bad.Position}
+	if len(bad.Raw) > connectors.MaxRaw {
+		bad.Raw = bad.Raw[:connectors.MaxRaw]
+		bad.Incomplete = connectors.Truncated
+	}
+	if utf8.Valid(bad.Raw) {
+		l.Raw = string(bad.Raw)
+	} else {
+		l.RawBytes = bad.Raw
+	}
 	switch _, ok := r.source.Spec.Impl.(connectors.Redecoder); {
 	case r.source.Spec.Source.Capture != nil:
 		l.Refused = staleChange
@@ -62,6 +74,7 @@ func (r *recorder) saveRaw(l *deadletter.Letter, bad connectors.BadRecord) {
 	default:
 		l.Record = &deadletter.Record{Source: r.source.Spec.Name, Input: r.input(), Context: bad.Context}
 	}
+	return l
 }
 
 // rowOf returns the index in the source's batch of row i of b. It reports whether the source row has
@@ -85,6 +98,10 @@ func (r *recorder) retryOf(node string, b *batch.Batch, i int) *deadletter.Lette
 func (r *recorder) saveRow(l *deadletter.Letter, row int) {
 	if r.source.Spec.Source.Capture != nil {
 		l.Refused = staleChange
+		return
+	}
+	if r.partial {
+		l.Refused = "it also has a bad value, and was decoded only in part"
 		return
 	}
 	all := array.NewRecordBatch(batch.SchemaOf(r.rows.Schema, r.rows.Cols), r.rows.Cols, int64(r.rows.N))

@@ -48,6 +48,7 @@ type sourceInput struct {
 	backlog      connectors.Backlog // NoBacklog unless the order of its rows could make some late
 	where        *plan.Expr         // pushed-down predicate; may be nil
 	recorder     *recorder
+	router       *router
 	pacer        *callPacer // nil if its rows wait for no calls
 	flow         *Counter
 	to           []target
@@ -157,6 +158,7 @@ type activeSplit struct {
 	twins   []*activeSplit // the same split of all twin sources, including this one
 	drained bool           // the last poll has found that no rows are left
 	stale   bool           // a twin has read records since its reader was opened
+	alone   bool           // it no longer shares a reader; see mayConcernOneTwin
 
 	truncating *connectors.Chunk // read, but waiting for the end of its truncation
 }
@@ -285,7 +287,7 @@ func (s *activeSplit) open(ctx context.Context, req connectors.OpenRequest, wake
 	}
 	req.Position, req.Predicate, req.Dictionaries = s.position, predicate, s.in.dictionaries
 	req.Excludes, req.TimeColumn = pushdown.Excludes(s.in.where, s.in.spec, s.in.schema), s.in.timeColumn()
-	if s.in.shared != nil { // a twin may share this reader later
+	if s.sharesReads() { // a twin may share this reader later
 		req = s.in.shared.widen(req)
 	}
 	req.MaxRows, req.Pace = s.pacer().limits(req.MaxRows)

@@ -47,7 +47,7 @@ func (s *activeSplit) isAt(twin *activeSplit) bool {
 func (s *activeSplit) cohort() []*activeSplit {
 	cohort := []*activeSplit{s}
 	for _, twin := range s.twins {
-		canShare := s.in.shared != nil && twin.in.shared == s.in.shared
+		canShare := s.sharesReads() && twin.sharesReads() && twin.in.shared == s.in.shared
 		if twin != s && canShare && twin.readable() && twin.truncating == nil && twin.isAt(s) {
 			cohort = append(cohort, twin)
 		}

@@ -55,6 +55,9 @@ func (b *builder) wire(ctx context.Context, st *planner.Stage, l *lane) (map[int
 		}
 		for i, from := range n.Spec.Inputs {
 			to[from] = append(to[from], l.guard(b.opt.Graph, n, i, ins[i]))
+			if b.opt.Graph.Nodes[from].Spec.Source != nil {
+				l.sourceEdges[from] = append(l.sourceEdges[from], sourceEdge{n, ins[i]})
+			}
 		}
 	}
 	slices.Reverse(l.nodes) // into the order of the plan
