@@ -1,12 +1,14 @@
 package node
 
 import (
+	"context"
 	"fmt"
 	"time"
 
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/planner"
+	"github.com/sabot-stream/sabot/internal/startup"
 	"github.com/sabot-stream/sabot/internal/storage/diskcache"
 	"github.com/sabot-stream/sabot/internal/storage/fetch"
 	"github.com/sabot-stream/sabot/internal/worker"
@@ -61,6 +63,11 @@ func (e *executor) newWorker(c worker.Config, graph *planner.Graph) *worker.Work
 	c.FailOnBad = e.FailOnBadRecord
 	c.Memory, c.Guard = stateMemory(e.Memory), memoryGuard(e.Memory, h.Dedicated)
 	c.Observe, c.OnState = e.snapshotObserver(), e.OnState
+	c.CanSetAside = func(ctx context.Context, rejections []*pb.Rejection) bool {
+		// The worker of a cluster has only its own part of the manifest. After an error, it asks again.
+		manifest, _, err := h.store.Read(ctx)
+		return err == nil && startup.Containment{Plan: graph.Plan}.CanSetAside(manifest, rejections)
+	}
 	c.Outage = h.activity.watch.Outage
 	w := worker.New(c)
 	h.activity.worker.Store(w)

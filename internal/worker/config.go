@@ -41,6 +41,9 @@ type Config struct {
 	Warm bool
 	// Guard stops the job before the process runs out of memory. May be nil.
 	Guard *memlimit.Guard
+	// CanSetAside is as in coord.Containment, for the last commit. If it is nil, failing calls only
+	// restart the job.
+	CanSetAside func(context.Context, []*pb.Rejection) bool
 
 	// OnState receives the statistics of each store when a group stops. May be nil.
 	OnState func(StateStats)

@@ -12,7 +12,6 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/base"
-	"github.com/sabot-stream/sabot/internal/base/memlimit"
 	"github.com/sabot-stream/sabot/internal/worker/exchange"
 	"github.com/sabot-stream/sabot/internal/worker/lane"
 )
@@ -173,33 +172,6 @@ func (g *group) stop() {
 	for _, s := range stats {
 		g.res.cfg.OnState(s)
 	}
-}
-
-// outOfMemory returns the error that ends the job when the guard has stopped the group.
-func (g *group) outOfMemory(err *memlimit.ExceededError) error {
-	name, bytes := g.lanes.Largest()
-	cause := memoryCause(name, bytes, err.Limit)
-	failure := base.WithKind(base.Invalid, fmt.Errorf(
-		"%w: %s; start the job again with a larger --memory, and it resumes from its last checkpoint", err, cause))
-	if bytes >= err.Limit/4 { // without a smaller operator, the job would probably fail again
-		return lane.InOperator(name, failure)
-	}
-	// What an operator computes from one large key is not counted. If there is a build, the job has
-	// fitted into its memory without that.
-	return lane.Rejected(failure, checkpoint.NewRejection("", pb.Rejection_CRASHES, failure.Error()))
-}
-
-// memoryCause says what has probably exceeded a memory limit, given the largest operator and its bytes.
-func memoryCause(operator string, bytes, limit int64) string {
-	if bytes < 1<<20 {
-		return "most of it is in the buffers of sources, sinks or many views, or in user code"
-	}
-	cause := fmt.Sprintf("operator %q holds the most, about %d MiB (the state of one key must fit several times over)",
-		operator, bytes>>20)
-	if bytes < limit/16 {
-		cause += ", but the buffers of many views also add up"
-	}
-	return cause
 }
 
 // fail records the group's first failure.

@@ -205,7 +205,8 @@ func (w *Worker) serve(ctx context.Context, inbox <-chan *pb.ToWorker, recvErr <
 				return err
 			}
 			if full := w.cfg.Guard.Exceeded(); full != nil {
-				return g.outOfMemory(full)
+				operator, bytes := g.lanes.Largest()
+				return outOfMemory(full, operator, bytes, g.manifest.Load().Build != nil)
 			}
 			if err := w.failure(ctx, &failures, g.manifest.Load(), err); err != nil {
 				return err
@@ -380,6 +381,8 @@ type backoff struct {
 	last  time.Time
 	rows  int64     // read by the job at the last failure
 	since time.Time // of the first failure with these rows
+
+	failingSince map[string]time.Time // by operator: the start of its first failed call with these rows
 }
 
 // failure is the restart strategy. Transient errors and the first few panics restart the job from
@@ -401,9 +404,14 @@ func (w *Worker) failure(ctx context.Context, b *backoff, manifest *pb.Manifest,
 	b.n, b.last = b.n+1, now
 	if rows := checkpoint.RowsRead(manifest); b.n == 1 || rows != b.rows {
 		b.rows, b.since = rows, now
+		b.failingSince = map[string]time.Time{}
 	}
-	if limit := w.cfg.RestartFor; limit > 0 && now.Sub(b.since) >= limit {
-		return fmt.Errorf("%w (retried for %s)", err, limit)
+	isLastAttempt := w.cfg.RestartFor > 0 && now.Sub(b.since) >= w.cfg.RestartFor
+	if rejected := w.stalledResults(ctx, b, manifest, err, isLastAttempt); rejected != nil {
+		return rejected
+	}
+	if isLastAttempt {
+		return fmt.Errorf("%w (retried for %s)", err, w.cfg.RestartFor)
 	}
 	var crash *lane.PanicError
 	var storage *objstate.StorageError

@@ -12,6 +12,7 @@ import (
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/connectors/file"
+	"github.com/sabot-stream/sabot/internal/testutil/runtest"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
@@ -120,6 +121,34 @@ func TestMemoryOfOneKeyFailsOnlyItsView(t *testing.T) {
 	}
 	if got := sabot("sql", "--bucket", ".sabot", "--csv", "-c", "table j.counted"); !strings.Contains(got, "400001") {
 		t.Errorf("the other view has %s", got)
+	}
+}
+
+// The views are small when they are built. The second one stores nothing large, and would need 20 GB for one batch.
+func TestClientViewsThatOutgrowTheMemoryAreSetAside(t *testing.T) {
+	tier.Full(t)
+	w := &runtest.Workspace{T: t, Dir: t.TempDir()}
+	sabot := func(args ...string) string {
+		cmd := exec.CommandContext(t.Context(), filepath.Join(bin, "sabot"), args...)
+		cmd.Dir = w.Dir
+		out, _ := cmd.CombinedOutput() // it has any error
+		return string(out)
+	}
+	runJob := func() string { return sabot("run", "j.sql", "--until-idle", "--lanes", "2", "--memory", "128MiB") }
+	w.Put("1.csv", "n\n1\n")
+	w.Put("j.sql", `set client_views = true; create table s (n int) with (connector = 'file', url = '*.csv', watch = '1s');
+		create materialized view counted as select count(*) from s;`)
+	runJob()
+	sabot("sql", "-c", `create materialized view j.total as select sum(n) from s;
+		create materialized view j.stores as select length(string_agg(repeat('x', n), ',')) from s;
+		create materialized view j.computes as select count(*) from s where md5(repeat('x', 100 * n)) > ''`)
+	runJob()
+	w.Put("2.csv", "n\n"+strings.Repeat("100000\n", 2000))
+	out := runJob()
+	got := sabot("sql", "--csv", "-c", `select count, sum, (select count(*) from sabot_views where error like 'out of memory%')
+		from j.counted, j.total`)
+	if !strings.Contains(got, "2001,200000001,2") {
+		t.Errorf("got %s after a run that says %s", got, out)
 	}
 }
 

@@ -32,6 +32,7 @@ func New(ctx context.Context, opt Options, manifest *pb.Manifest, group uint32) 
 	}
 	s.backpressure.memory = opt.Memory
 	s.backpressure.held.limit = backlogOf(opt.Memory)
+	s.forClients = clientOperators(opt.Graph.Plan)
 	s.congestion.graph = opt.Graph
 	s.congestion.update(manifest)
 	s.manifest.Store(manifest)

@@ -71,6 +71,7 @@ func (c counts) plus(d counts) counts {
 func (n *node) take() counts {
 	c := n.counts
 	c.label, n.counts = n.label, counts{}
+	n.working = 0
 	c.failures = n.scope.dead.failures.take(n.name)
 	if w, ok := n.op.(operator.Finalizer); ok {
 		if latest := w.Latest(); latest != base.NoTime {

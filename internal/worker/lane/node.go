@@ -44,6 +44,9 @@ type node struct {
 	state    nodeState      // nil: the operator has none
 	imported *importedTable // nil unless the operator reads the table of another stage
 
+	working       int64 // the most bytes that it has computed at once since the last barrier
+	chargesOutput bool  // its output counts toward working
+
 	labels   *labelFinder // nil unless the operator is a view with enums
 	throttle func() error // see lane.throttle; may be nil
 }
@@ -108,7 +111,7 @@ func (n *node) advance(w base.Time) error {
 		}
 		leave()
 		if err != nil {
-			return err
+			return InOperator(n.name, err)
 		}
 	}
 	if b, ok := n.op.(operator.Backfiller); ok && b.Unfinished() {
@@ -134,14 +137,14 @@ func (n *node) tick(now base.Time) error {
 	leave := n.scope.enter(n.call(nil))
 	err := n.ticker.Tick(now, n)
 	leave()
-	return err
+	return InOperator(n.name, err)
 }
 
 func (n *node) flush(f operator.Flusher) error {
 	leave := n.scope.enter(n.call(nil))
 	err := f.Flush(n)
 	leave()
-	return err
+	return InOperator(n.name, err)
 }
 
 // flushEarly calls FlushEarly if the operator has it.
@@ -153,19 +156,22 @@ func (n *node) flushEarly() error {
 	leave := n.scope.enter(n.call(nil))
 	err := f.FlushEarly(n)
 	leave()
-	return err
+	return InOperator(n.name, err)
 }
 
 func (n *node) flushSome(f operator.Flusher) (more bool, err error) {
 	leave := n.scope.enter(n.call(nil))
 	more, err = f.FlushSome(n)
 	leave()
-	return more, err
+	return more, InOperator(n.name, err)
 }
 
 // Emit passes an operator's results downstream.
 func (n *node) Emit(b *batch.Batch) error {
 	n.counts.out += int64(b.Len())
+	if n.chargesOutput {
+		n.charge(b.Bytes())
+	}
 	return n.emitted(send(n.to, b))
 }
 

@@ -2,10 +2,12 @@ package lane
 
 import (
 	"errors"
+	"time"
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/expr/kernel"
 )
 
 // rejectedError is an error that concerns only some results. It does not change the text.
@@ -25,11 +27,26 @@ func Rejected(err error, rejections ...*pb.Rejection) error {
 // InOperator attributes an error of kind Invalid to an operator, unless it already concerns one,
 // which is then downstream. It returns any other error, or nil, unchanged.
 func InOperator(name string, err error) error {
+	if errors.Is(err, kernel.ErrTooCostly) { // see expressionLimit
+		err = base.WithKind(base.Invalid, err)
+	}
 	if err == nil || base.KindOf(err) != base.Invalid || RejectionsOf(err) != nil {
 		return err
 	}
 	return Rejected(err, checkpoint.NewRejection(name, pb.Rejection_OPERATOR, err.Error()))
 }
+
+// CallError is a transient failure of an operator's call to a function or a lookup table. It does
+// not change the text or the kind of Err.
+type CallError struct {
+	Operator     string
+	IsForClients bool      // only client views need the operator
+	Began        time.Time // of the call
+	Err          error
+}
+
+func (e *CallError) Error() string { return e.Err.Error() }
+func (e *CallError) Unwrap() error { return e.Err }
 
 // inSources is like InOperator for the error of a reader. The job continues only if no result of
 // the script needs the sources.

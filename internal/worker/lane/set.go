@@ -15,7 +15,6 @@ import (
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/base/clock"
 	"github.com/sabot-stream/sabot/internal/base/memlimit"
-	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/internal/plan/udf"
 	"github.com/sabot-stream/sabot/internal/planner"
 	"github.com/sabot-stream/sabot/internal/storage/readahead"
@@ -80,6 +79,8 @@ type Set struct {
 	gathered      atomic.Int64 // the bytes that the gatherers of all lanes hold
 	progress      *progress
 	journal       *udf.Journal // nil unless an invocation calls external functions
+
+	forClients map[string]bool // see clientOperators
 
 	fail       func(error)
 	goroutines sync.WaitGroup
@@ -275,27 +276,6 @@ func (s *Set) TTLs(table string) []objstate.TTL {
 		}
 	}
 	return nil
-}
-
-// Largest returns the operator with the most memory over all lanes, which must have stopped.
-func (s *Set) Largest() (op string, bytes int64) {
-	var nodes []*node
-	for _, l := range s.lanes {
-		nodes = append(nodes, l.nodes...)
-	}
-	totals := map[string]int64{}
-	for _, n := range nodes {
-		if n.state != nil {
-			totals[n.name] += n.state.Bytes()
-		}
-		if b, ok := n.op.(operator.Buffering); ok {
-			totals[n.name] += b.Buffered()
-		}
-		if totals[n.name] > bytes {
-			op, bytes = n.name, totals[n.name]
-		}
-	}
-	return op, bytes
 }
 
 // NeedsReplan reports whether a reader has stopped because a mirrored table has changed.

@@ -55,16 +55,21 @@ func (l *lane) openSnapshot() (exchange.Snapshot, error) {
 // minSpill is the size below which rows are not worth a request of their own.
 const minSpill = 256 << 10
 
-// throttle is called whenever an operator has emitted rows. It spills the lane's rows if the group
-// holds too many, and this lane holds a fair fraction of them. It also ends a call that outlasts
-// its group, since one batch can keep an operator busy for hours.
-func (l *lane) throttle() error {
+// interrupted returns an error if the group has stopped, or the process is out of memory.
+func (l *lane) interrupted() error {
 	select {
 	case <-l.spiller.done:
 		return exchange.ErrStopped
 	default:
+		return l.spiller.guard.Check()
 	}
-	if err := l.spiller.guard.Check(); err != nil || !l.held.overflows() {
+}
+
+// throttle is called whenever an operator has emitted rows. It spills the lane's rows if the group
+// holds too many, and this lane holds a fair fraction of them. It also ends a call that outlasts
+// its group, since one batch can keep an operator busy for hours.
+func (l *lane) throttle() error {
+	if err := l.interrupted(); err != nil || !l.held.overflows() {
 		return err
 	}
 	bytes := int64(len(l.dead.lines)) + l.dead.failures.bytes

@@ -9,9 +9,11 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/expr/kernel"
 	"github.com/sabot-stream/sabot/internal/operators"
 	"github.com/sabot-stream/sabot/internal/operators/join"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
+	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/plan/udf"
 	"github.com/sabot-stream/sabot/internal/planner"
 	"github.com/sabot-stream/sabot/internal/worker/exchange"
@@ -150,7 +152,13 @@ func (b *builder) target(ctx context.Context, n *planner.Node, l *lane, to map[i
 	if node.imported != nil {
 		imported, l.importers = node.imported, append(l.importers, node)
 	}
+	node.chargesOutput = b.opt.Guard != nil && spec.Kind == plan.KindProject
+	var limit kernel.Limit
+	if b.set.forClients[spec.Name] {
+		limit = l.expressionLimit(node)
+	}
 	op, err := kind.Open(&n.Node, operator.Lane{
+		Limit:       limit,
 		Import:      imported,
 		Log:         log,
 		Aggregation: func() operator.Replayer { return l.nodeNamed(n.StateOwner()).op.(operator.Replayer) },
@@ -171,11 +179,16 @@ func (b *builder) target(ctx context.Context, n *planner.Node, l *lane, to map[i
 				defer b.pacer.startCall(spec.ID)()
 			}
 			ctx := udf.WithJournal(ctx, b.set.journal, max(b.manifest.Epoch, uint64(l.passed)))
-			return f(udf.WithProgress(ctx, progressed), b.env(), b.set.clients.Of(spec.Name))
+			began := b.opt.Clock.Now()
+			err := f(udf.WithProgress(ctx, progressed), b.env(), b.set.clients.Of(spec.Name))
+			if base.KindOf(err) == base.Retry {
+				return &CallError{Operator: spec.Name, IsForClients: b.set.forClients[spec.Name], Began: began, Err: err}
+			}
+			return err
 		},
 	})
 	if err != nil {
-		return fail(err)
+		return fail(InOperator(spec.Name, err))
 	}
 	node.op, node.delay = op, n.Out.Delay
 	node.ticker, _ = op.(operator.Ticker)

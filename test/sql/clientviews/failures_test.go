@@ -149,7 +149,7 @@ func TestRunawayViewIsUndone(t *testing.T) {
 	s := startLargeShop(t)
 	statements, _ := session.Parse("test", runaway)
 	err := s.db.ClientSession().Exec(t.Context(), statements[0], session.CSV(io.Discard))
-	if err == nil || !strings.Contains(err.Error(), "has held up the results of the script") {
+	if err == nil || !strings.Contains(err.Error(), "has held up the job's other results") {
 		t.Fatalf("got %v", err)
 	}
 	s.order(1, "ann", 20)
