@@ -45,6 +45,8 @@ var residents = []struct{ name, definition string }{
 // neighborKind is a view that might harm others. In its definition, NAME stands for its name.
 type neighborKind struct {
 	name, definition string
+	// obstruct runs before the view is created, and keeps its build from ending. It may be nil.
+	obstruct func(h *neighborhood, view string) (release func())
 	// misbehave runs once the view has been built. It may be nil.
 	misbehave func(h *neighborhood, view string)
 	failure   string // part of the error with which the job must then set it aside
@@ -65,6 +67,31 @@ var neighborKinds = []neighborKind{
 	{name: "dead_service", definition: askAbout, failure: "its calls keep failing", isSlow: true,
 		misbehave: answerWith(http.StatusServiceUnavailable)},
 	{name: "silent_service", definition: askAbout, failure: "has held up", isSlow: true, misbehave: answerWith(noAnswer)},
+	{name: "endless_build", definition: "as select sum(ask(to_jsonb('NAME ' || id))::int) from stock", isSlow: true,
+		obstruct: func(h *neighborhood, view string) func() {
+			h.crowded.from.Exec("insert into stock select generate_series(1, 100000)")
+			h.statuses.Store(view, slowAnswer)
+			return func() {}
+		}},
+	{name: "waiting_copy", definition: "as table shops", obstruct: inTransaction("insert into shops values (1)")},
+	{name: "locked_table", definition: "as table staff", obstruct: inTransaction("lock table staff")},
+	{name: "copied_column", definition: "as select max(note) from orders"},
+	{name: "retyped_column", definition: "as select sum(items) from orders",
+		misbehave: migrate("alter table orders alter items type bigint")},
+	{name: "dropped_column", definition: "as select sum(tip) from orders", failure: "tip",
+		misbehave: migrate("alter table orders drop tip")},
+}
+
+func inTransaction(statement string) func(*neighborhood, string) func() {
+	return func(h *neighborhood, _ string) func() {
+		other := h.crowded.from.For(h.T)
+		other.Exec("begin", statement)
+		return func() { other.Exec("commit") }
+	}
+}
+
+func migrate(statement string) func(*neighborhood, string) {
+	return func(h *neighborhood, _ string) { h.crowded.from.Exec(statement) }
 }
 
 func answerWith(status int) func(*neighborhood, string) {
@@ -82,7 +109,7 @@ func kindsOfRound(round int) (kinds []neighborKind) {
 }
 
 // isPassive reports whether the kind needs nothing but its view.
-func (k neighborKind) isPassive() bool { return k.misbehave == nil }
+func (k neighborKind) isPassive() bool { return k.obstruct == nil && k.misbehave == nil }
 
 func (k neighborKind) create(view string) string {
 	return "create materialized view " + view + " " + strings.ReplaceAll(k.definition, "NAME", view) + ";"

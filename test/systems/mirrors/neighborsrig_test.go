@@ -36,6 +36,7 @@ const (
 	smallMemory = 1 << 20 // of every tenth round
 	firstOrders = 8       // these are never deleted
 	noAnswer    = 0       // in place of an HTTP status
+	slowAnswer  = 1       // likewise
 )
 
 var deployments = []string{inOneProcess, onACluster, asInvocations}
@@ -119,6 +120,8 @@ func isBuilt(m *pb.Manifest, r *pb.Result) bool {
 	return r != nil && !checkpoint.Building(m, r.Operator)
 }
 
+func exists(_ *pb.Manifest, r *pb.Result) bool { return r != nil }
+
 func isDropped(_ *pb.Manifest, r *pb.Result) bool { return r == nil }
 
 // read returns the sorted rows of all residents, and how many each omits. The read must not fail.
@@ -189,7 +192,9 @@ func newNeighborhood(t *testing.T, server *servertest.Postgres, seed int, deploy
 func (h *neighborhood) newJob(server *servertest.Postgres, deployment string) *deployedJob {
 	j := &deployedJob{mirrorRig: &mirrorRig{from: server.Database(h.T)}, deployment: deployment}
 	h.Cleanup(j.from.DropSlots)
-	j.from.Exec("create table orders (id int primary key, who int, cents int)",
+	j.from.Exec("create table orders (id int primary key, who int, cents int, note text, items int, tip int)",
+		"create table shops (id int primary key)", "create table staff (id int primary key)",
+		"create table stock (id int primary key)",
 		fmt.Sprintf("insert into orders select n, n %% 3, n from generate_series(1, %d) n", firstOrders))
 	h.Cleanup(func() { j.db.Close() })
 	j.define(h.T, func() string { return "create mirror db from (" + j.source() + ");" })
@@ -209,6 +214,9 @@ func (h *neighborhood) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	view, _, _ := strings.Cut(argument, " ")
 	switch status, _ := h.statuses.Load(view); status {
 	case nil:
+		fmt.Fprint(w, "1")
+	case slowAnswer:
+		time.Sleep(100 * time.Millisecond)
 		fmt.Fprint(w, "1")
 	case noAnswer:
 		<-r.Context().Done()
@@ -299,6 +307,10 @@ func (h *neighborhood) compare() {
 
 func (h *neighborhood) moveIn(k neighborKind) {
 	h.Log("a client creates", k.name)
+	if k.obstruct != nil {
+		h.abandonBuild(k)
+		return
+	}
 	h.crowded.edit(k.create(k.name), k.name, isBuilt)
 	h.neighbors = append(h.neighbors, k.name)
 	if k.misbehave != nil {
@@ -320,6 +332,23 @@ func (h *neighborhood) moveIn(k neighborKind) {
 	if k.isSlow { // Otherwise each start would try the view again, and wait as long.
 		h.statuses.Delete(k.name)
 	}
+}
+
+// abandonBuild compares the residents during a build that cannot end, also after a second edit,
+// and then drops its view.
+func (h *neighborhood) abandonBuild(k neighborKind) {
+	release := k.obstruct(h, k.name)
+	h.crowded.edit(k.create(k.name), k.name, exists)
+	h.compare()
+	second := "after_" + k.name
+	h.crowded.edit("create materialized view "+second+" as select max(cents) from orders", second, exists)
+	h.neighbors = append(h.neighbors, second)
+	h.compare()
+	if manifest := h.crowded.Manifest(); isBuilt(manifest, checkpoint.RecordOfView(manifest, k.name)) {
+		h.Fatalf("the build of %s has ended", k.name)
+	}
+	release()
+	h.crowded.edit("drop materialized view "+k.name, k.name, isDropped)
 }
 
 func (h *neighborhood) moveOut() {
