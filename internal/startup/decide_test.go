@@ -57,6 +57,14 @@ func TestDecide(t *testing.T) {
 	})
 }
 
+func TestViewsHaveNoRowsAfterARecoveryFromTheStart(t *testing.T) {
+	w := world{t: t, args: &datadriven.TestData{}, plan: newJob(t, "view"), last: lastManifest(t, "recovered-from-start")}
+	d, _ := w.decide("")
+	if r := checkpoint.RecordOfView(d.Manifest, "v"); d.Mode != Refill || !checkpoint.LacksRows(r) {
+		t.Errorf("got %s with the record %v, want a view that cannot be read", summary(d), r)
+	}
+}
+
 // flagSets leaves out --fresh with --drain, which is rejected before a start.
 var flagSets = []string{
 	"", "--fresh", "--drain", "--allow-state-loss", "--resnapshot", "standby",
@@ -257,6 +265,7 @@ func (inertSink) Capabilities() connectors.SinkCapabilities {
 // newJob returns a job that aggregates the source "files" and copies the captured "table". The edit may be:
 //
 //	sink        adds a sink
+//	view        adds a materialized view
 //	aggregate   moves the aggregates, which keep their state
 //	key         groups by another column, which loses the state of the aggregation
 //	column      copies another column of the table
@@ -268,6 +277,8 @@ func newJob(t *testing.T, edit string) *plan.Plan {
 	switch edit {
 	case "sink":
 		files.Sink("all", inertSink{})
+	case "view":
+		files.View("v", "k")
 	case "aggregate":
 		slices.Reverse(aggregates)
 	case "key":

@@ -70,6 +70,12 @@ func (a *analysis) firstManifest(old *pb.Manifest, graph *planner.Graph, run str
 // refill completes the first manifest of a run whose state a recovery has discarded.
 func (a *analysis) refill(manifest *pb.Manifest) {
 	a.thenNotice("Job %q reads its sources from the beginning, as its recovery requires.", a.Plan.Job)
+	// The run has had checkpoints, so RecordResults would take the empty tables for results.
+	for _, n := range a.Graph.Plan.Nodes {
+		if n.View != nil {
+			manifest.Results = append(manifest.Results, &pb.Result{Operator: n.Name, Rows: &pb.HeldRows{}})
+		}
+	}
 	// A new snapshot counts as one transaction, so readers of a keyed sink never see a partial table.
 	for _, n := range a.Plan.Nodes {
 		impl, ok := connectors.AsCapture(n.Impl)
