@@ -130,9 +130,20 @@ func (m *Machine) waitingFor(round uint64, now time.Time) string {
 			return why
 		}
 	}
-	if build := checkpoint.SummarizeBuild(manifest); build != nil && m.set.UntilIdle > 0 {
+	build := checkpoint.SummarizeBuild(manifest)
+	switch {
+	case build == nil:
+		return m.stepOfRound(round)
+	case m.set.UntilIdle > 0:
 		return describeBuild(build)
 	}
+	// The round does not wait for the build, but a runaway query can hold up its barrier.
+	return m.stepOfRound(round) + ", while " + describeBuild(build)
+}
+
+// stepOfRound says how far an unfinished round has got.
+func (m *Machine) stepOfRound(round uint64) string {
+	manifest := m.manifest
 	if round > m.rounds.reached {
 		return cmp.Or(m.unreadSource(), "the job is reading its input")
 	}

@@ -138,7 +138,11 @@ func TestRunawayViewCanBeDropped(t *testing.T) {
 	s.await("the build begins", func() bool { return s.idOf("v") != 0 })
 	s.order(1, "ann", 20)
 	c := s.connect()
-	c.says("set statement_timeout = '3s'; table shop.total", "error 57014", "v is being built")
+	// The first steps of the backfill are short enough to let a checkpoint pass.
+	got := c.try("set statement_timeout = '3s'; table shop.total")
+	if got != "70" && !strings.Contains(got, "v is being built") {
+		t.Errorf("got %s, want the new total, or a timeout that names the build", got)
+	}
 	c.do("reset statement_timeout; drop materialized view shop.v")
 	<-ended
 	c.want("table shop.total", "70")
