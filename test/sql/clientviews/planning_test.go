@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
+	"runtime/debug"
 	"sync"
 	"testing"
 	"time"
@@ -20,6 +21,7 @@ import (
 )
 
 func TestOnlyAnEditDecodesAPlan(t *testing.T) {
+	defer debug.SetGCPercent(debug.SetGCPercent(-1)) // a collection may release a plan between two uses
 	c := startShop(t, takesViews+ownView).connect()
 	c.want("table shop.total", "60")
 	decoded := workcount.DecodedPlans.Measure(func() {
