@@ -175,7 +175,7 @@ func (c repairCommand) report(ctx context.Context, r request.Request) error {
 	return nil
 }
 
-// Await wakes the job with a sync. That also waits for the builds which the request begins, so
+// Await wakes the job with a sync. That may wait for the builds which the request begins, so
 // Await watches the manifest meanwhile. The error says why the outcome is still unknown.
 func Await(ctx context.Context, store *checkpoint.Store, r request.Request) (*pb.Outcome, error) {
 	syncCtx, stop := context.WithTimeout(ctx, outcomePatience)
