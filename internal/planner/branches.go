@@ -4,19 +4,24 @@ import (
 	"slices"
 
 	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/internal/operators"
 )
 
 // Branch is a set of consumers of a source that accept or reject a record together, because they
 // lead to the same result. Both sides of a self-join are one branch.
 type Branch struct {
 	Consumers []*Node
-	// Results names the nodes of the first views and sinks downstream. Unlike the names of the
-	// consumers, these names survive an edit.
+	// Results names the nodes of the first views and sinks downstream.
 	Results []string
+	// Holders names Results and the aggregations before them, from which an edit may build other
+	// results. Unlike the names of the consumers, each name lasts as long as the node's rows.
+	Holders []string
 	// Head is a consumer that leads to all of Results, or nil if there is none.
 	Head *Node
 
-	uses uses
+	uses    uses
+	viewsOf map[*Node][]*Node
 }
 
 // Branches partitions the consumers of a source. It analyzes the whole graph.
@@ -30,7 +35,16 @@ func (g *Graph) Branches(source *Node) (branches []*Branch) {
 		}
 	}
 	for _, consumer := range source.Consumers {
-		b := &Branch{Consumers: []*Node{consumer}, Results: firstResults(consumer, viewsOf), Head: consumer, uses: uses{}}
+		b := &Branch{Consumers: []*Node{consumer}, Head: consumer, uses: uses{}, viewsOf: viewsOf}
+		b.walk(func(n *Node) bool {
+			if n.Spec.IsResult() {
+				b.Results = append(b.Results, n.Spec.Name)
+			}
+			if n.Spec.IsResult() || (operators.CanScan(n.Spec) && n.Spec.Delta == nil) {
+				b.Holders = append(b.Holders, n.Spec.Name)
+			}
+			return true
+		})
 		b.uses.addAll(needs[consumer])
 		// The reader of a view such as SELECT * may read the source, but must agree with the view.
 		for _, view := range viewsOf[source] {
@@ -67,23 +81,35 @@ func (g *Graph) usesOfConsumers(source *Node) map[*Node]uses {
 	return needs
 }
 
-// firstResults returns the results downstream of n. It omits those that read a view, or a join of
-// two views would tie the rows of each view to the columns of the other.
-func firstResults(n *Node, viewsOf map[*Node][]*Node) (names []string) {
+// IsCoveredBy reports whether every path from the source to Results has one of the named nodes. If
+// these nodes lack a record, so do all of Results.
+func (b *Branch) IsCoveredBy(holders []string) bool {
+	isCovered := len(b.Results) > 0
+	b.walk(func(n *Node) bool {
+		if slices.Contains(holders, n.Spec.Name) {
+			return false
+		}
+		isCovered = isCovered && !n.Spec.IsResult()
+		return true
+	})
+	return isCovered
+}
+
+// walk visits the nodes from Consumers to the first results, but does not pass one for which visit
+// returns false. It omits the readers of a view, or a join of two views would tie the rows of each
+// view to the columns of the other.
+func (b *Branch) walk(visit func(*Node) bool) {
 	seen := map[*Node]bool{}
-	for queue := []*Node{n}; len(queue) > 0; queue = queue[1:] {
+	for queue := slices.Clone(b.Consumers); len(queue) > 0; queue = queue[1:] {
 		switch x := queue[0]; {
-		case seen[x]:
-		case x.Spec.IsResult():
-			names = append(names, x.Spec.Name)
-		case viewsOf[x] != nil:
-			queue = append(queue, viewsOf[x]...)
+		case seen[x] || !visit(x) || x.Spec.IsResult():
+		case b.viewsOf[x] != nil:
+			queue = append(queue, b.viewsOf[x]...)
 		default:
 			queue = append(queue, x.Consumers...)
 		}
 		seen[queue[0]] = true
 	}
-	return names
 }
 
 func (b *Branch) merge(other *Branch) {
@@ -94,6 +120,7 @@ func (b *Branch) merge(other *Branch) {
 		b.Head = nil
 	}
 	b.Results = all
+	b.Holders = slices.Compact(slices.Sorted(slices.Values(slices.Concat(b.Holders, other.Holders))))
 	b.Consumers = append(b.Consumers, other.Consumers...)
 	b.uses.addAll(other.uses)
 }

@@ -66,8 +66,8 @@ type Record struct {
 	Sink    string          `json:"sink,omitempty"`
 	Input   uint32          `json:"input,omitempty"`   // checksum of the source's identity; 0: unknown
 	Context json.RawMessage `json:"context,omitempty"` // see connectors.BadRecord
-	// Results names the nodes of the views and sinks that lack the record. It is nil if all results
-	// of Source lack it.
+	// Results names the nodes of the views, sinks and aggregations that lack the record. It is nil if
+	// all results of Source lack it.
 	Results []string `json:"results,omitempty"`
 
 	// If the record was decoded, Row is the source's row as a JSON object, and Types names the types

@@ -83,28 +83,30 @@ func (r *router) targets(branches []*planner.Branch) (to []target) {
 	return to
 }
 
-// branchOf returns the branch that takes the replay of a record which some results lack. If
-// results is nil, all branches take the record, and it returns nil.
-func (r *router) branchOf(results []string) (*planner.Branch, error) {
-	if results == nil {
+// branchesOf returns the branches that take the replay of a record which some nodes lack. There are
+// several if an edit has divided a branch. If holders is nil, it returns nil, which means all.
+func (r *router) branchesOf(holders []string) (lacking []*planner.Branch, _ error) {
+	if holders == nil {
 		return nil, nil
 	}
-	hasRecord := func(result string) bool { return !slices.Contains(results, result) }
 	for _, b := range r.branches() {
-		if len(b.Results) > 0 && !slices.ContainsFunc(b.Results, hasRecord) {
-			return b, nil
+		if b.IsCoveredBy(holders) {
+			lacking = append(lacking, b)
 		}
 	}
-	return nil, errors.New("the results that lacked it have been removed or built again")
+	if lacking == nil {
+		return nil, errors.New("the results that lacked it have been removed or built again")
+	}
+	return lacking, nil
 }
 
-// blamed returns the node that counts the bad records of a branch, which may be nil.
-func (r *router) blamed(b *planner.Branch) *planner.Node {
+// blamed returns the node that counts the bad records of some branches. nil means all branches.
+func (r *router) blamed(only []*planner.Branch) *planner.Node {
 	// The dead letters of a sink are the rows that its destination refuses, which have no limit.
-	if b == nil || b.Head == nil || b.Head.Spec.Sink != nil {
+	if len(only) != 1 || only[0].Head == nil || only[0].Head.Spec.Sink != nil {
 		return r.source
 	}
-	return b.Head
+	return only[0].Head
 }
 
 func (r *router) count(n *planner.Node, c counts) {
@@ -260,10 +262,14 @@ func (l *sourceLane) offer(s *activeSplit, bad connectors.BadRecord, decoders ma
 func (l *sourceLane) reject(s *activeSplit, bad connectors.BadRecord, b *planner.Branch) error {
 	r := s.in.router
 	letter := s.in.recorder.letterOf(string(s.id), bad)
-	if b != nil && letter.Record != nil {
-		letter.Record.Results = b.Results
+	var only []*planner.Branch
+	if b != nil {
+		only = append(only, b)
+		if letter.Record != nil {
+			letter.Record.Results = b.Holders
+		}
 	}
-	if n := r.blamed(b); n != r.source {
+	if n := r.blamed(only); n != r.source {
 		letter.Operator = n.Spec.Label()
 		r.count(n, counts{in: 1, dead: 1})
 	} else {

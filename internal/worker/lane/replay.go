@@ -153,8 +153,8 @@ func (r *replayer) step(ctx context.Context) (err error) {
 		at.Accepted += accepted
 		if source := letters[0].Record.Source; source != "" {
 			in, _ := r.inputOf(source) // it has just taken them
-			branch, _ := in.router.branchOf(letters[0].Record.Results)
-			in.router.count(in.router.blamed(branch), counts{replayed: accepted})
+			only, _ := in.router.branchesOf(letters[0].Record.Results)
+			in.router.count(in.router.blamed(only), counts{replayed: accepted})
 		}
 	}
 	if at.Line += uint32(lines); int(at.Line) >= len(r.lines) {
@@ -212,15 +212,13 @@ func (r *replayer) replay(ctx context.Context, letters []*deadletter.Letter) err
 	if err != nil {
 		return r.keep(err, letters...)
 	}
-	branch, err := in.router.branchOf(letters[0].Record.Results)
+	only, err := in.router.branchesOf(letters[0].Record.Results)
 	if err != nil {
 		return r.keep(err, letters...)
 	}
-	var only []*planner.Branch
 	columns := in.schema
-	if branch != nil {
-		only = append(only, branch)
-		if own := in.router.source.ColumnsFor(branch); own.NumFields() > 0 { // a builder needs a column to count rows
+	if only != nil {
+		if own := in.router.source.ColumnsFor(only...); own.NumFields() > 0 { // a builder needs a column to count rows
 			columns = own
 		}
 	}

@@ -103,3 +103,18 @@ func TestReplayReachesOnlyTheResultsThatLackARecord(t *testing.T) {
 		t.Errorf("the other sink has %s, want %s", got, want)
 	}
 }
+
+// The edited view is built from the aggregation of the old one, so it lacks the same record.
+func TestReplayReachesAViewThatKeptItsAggregation(t *testing.T) {
+	w := runtest.NewWorkspace(t, "", map[string]string{"in/a.csv": "id,zip\n1,10\n2,NA\n3,30\n"})
+	w.Text = `create table parcels (id int, zip int) with (connector = 'file', url = 'DIR/in/', watch = '1h');
+		create materialized view ids as select sum(id) from parcels;
+		create materialized view zips as select id, sum(zip) as s from parcels group by id;`
+	w.Expect("run --until-idle", 0)
+	w.Edit("url =", "csv.null = 'NA', url =")
+	w.Edit("sum(zip)", "sum(zip) + 1")
+	w.Expect("run --until-idle", 0)
+	w.WantView("zips", 2, 1, "NA")
+	w.Expect("dead-letters replay --until-idle", 0, "Replayed 1 record")
+	w.WantView("zips", 3, 0, "")
+}
