@@ -2,6 +2,7 @@ package mysql
 
 import (
 	"context"
+	"slices"
 
 	"github.com/sabot-stream/sabot/connectors"
 )
@@ -26,6 +27,10 @@ func (f *feed) startRefresh(ctx context.Context, t *table) error {
 	if !t.hasRanges() || t.ancestry.movesKeys() {
 		f.copyAgain(t, "the job reads more of its columns, and its key is unsuitable for chunks")
 		return nil
+	}
+	// If the chunks of several busy tables kept overlapping, the tables would never be level.
+	if slices.ContainsFunc(f.tables, (*table).isBehind) {
+		return nil // The end of that table's wave causes another round.
 	}
 	if err := f.flush(ctx); err != nil { // lets the engine take a checkpoint
 		return err
