@@ -54,7 +54,7 @@ func (s *logStream) detoast(ctx context.Context, t *capture, op string) (*tuple,
 	switch {
 	case isRedefined(err):
 		return nil, errRestart // the verification of the catalog names the change
-	case t.source.mirrors() && sqlState(err) == lockNotAvailable: // the other tables must not wait any longer
+	case sqlState(err) == lockNotAvailable && s.skipsLocked(t):
 		return nil, s.resnapshot(ctx, t, "it is locked, and the log omits a value")
 	case err != nil:
 		return nil, fmt.Errorf("read a value that the log of table %s omits: %w", t.source.Table, err)
@@ -94,6 +94,15 @@ func (s *logStream) detoast(ctx context.Context, t *capture, op string) (*tuple,
 		}
 	}
 	return row, nil
+}
+
+// skipsLocked reports whether a locked table gets a new snapshot, so that the other tables can
+// continue. A query of the table's history would lose the changes up to that snapshot.
+func (f *feed) skipsLocked(t *capture) bool {
+	if !t.source.mirrors() {
+		return false
+	}
+	return t.source.takesUpserts() || (len(f.tables) > 1 && !t.NeedsTimes)
 }
 
 // hasValues reports whether some columns of a logged row have the given values, as far as the log has them.
