@@ -78,6 +78,8 @@ func (c *sinkChecker) acceptsChange(p *plan.Plan, n *plan.Node) bool {
 		return true
 	case c.intent.Existing == ReplaceExisting && connectors.OfSink(n.Impl).Truncates:
 		return checkpoint.ResultOf(c.resumed, n.Name).GetComplete()
+	case c.intent.remedied != nil: // the user has not asked for this snapshot
+		return false
 	}
 	return isUpsertSink(n) && c.intent.resnapshots(p, n) // all of its rows are written again
 }
