@@ -68,8 +68,9 @@ func (r reading) stuckSource(hasLookups bool) string {
 			return source.Name
 		}
 		// No row of the transaction may have arrived yet. But a short lag is only a recent change, and
-		// watermark alignment or a lookup may have made the log wait for the other sources.
-		if lag >= r.took/2 && !split.HasWatermark && !hasLookups {
+		// watermark alignment or a lookup may have made the log wait for the other sources. A reader
+		// also reports a lag while a copy waits for a lock.
+		if lag >= r.took/2 && !split.HasWatermark && !hasLookups && len(r.last.Copying) == 0 {
 			return source.Name
 		}
 	}

@@ -14,6 +14,7 @@ func TestAnotherLogDoesNotHideAStandstill(t *testing.T) {
 		lag        time.Duration
 		isTimed    bool
 		hasLookups bool
+		copying    []string
 		want       string
 	}{
 		"quiet":                         {},
@@ -23,6 +24,7 @@ func TestAnotherLogDoesNotHideAStandstill(t *testing.T) {
 		"before its first row":          {lag: time.Minute, want: "still"},
 		"ahead in event time":           {lag: time.Minute, isTimed: true},
 		"waiting for a lookup table":    {lag: time.Minute, hasLookups: true},
+		"waiting to be copied":          {lag: time.Minute, copying: []string{"still"}},
 	} {
 		at := func(position string) *pb.Manifest {
 			return &pb.Manifest{Sources: []*pb.Source{
@@ -32,6 +34,7 @@ func TestAnotherLogDoesNotHideAStandstill(t *testing.T) {
 		}
 		r := reading{first: at("1"), last: at("2"), took: time.Minute}
 		r.lags = map[string]coord.SourceLag{"busy": {Since: time.Hour}, "still": {Since: c.lag}}
+		r.last.Copying = c.copying
 		if c.open != "" {
 			r.last.Transaction = &pb.OpenTransaction{Sources: []string{c.open}}
 		}
