@@ -51,6 +51,12 @@ const (
 	scriptCallPatience = 5 * time.Minute
 )
 
+// callStall is a series of failed calls between which an operator has made no progress.
+type callStall struct {
+	since time.Time // when the first call began
+	rows  int64     // the operator's committed input
+}
+
 // stalledResults returns a rejection if err stems from calls that have been failing for too long,
 // and the job can do without their results. Otherwise it returns nil, and the job keeps retrying.
 func (w *Worker) stalledResults(ctx context.Context, b *backoff, manifest *pb.Manifest, err error,
@@ -59,14 +65,16 @@ func (w *Worker) stalledResults(ctx context.Context, b *backoff, manifest *pb.Ma
 	if !ok || w.cfg.CanSetAside == nil || !lane.HoldsUpOthers(w.cfg.Graph.Plan, manifest, call.Operator) {
 		return nil
 	}
-	if _, known := b.failingSince[call.Operator]; !known {
-		b.failingSince[call.Operator] = call.Began
+	// A backfill makes progress without any new row of a source.
+	rows := checkpoint.OperatorOf(manifest, call.Operator).GetRowsIn()
+	if stall, known := b.stalls[call.Operator]; !known || stall.rows != rows {
+		b.stalls[call.Operator] = callStall{since: call.Began, rows: rows}
 	}
 	patience := scriptCallPatience
 	if call.IsForClients {
 		patience = clientCallPatience
 	}
-	if b.last.Sub(b.failingSince[call.Operator]) < patience && !isLastAttempt {
+	if b.last.Sub(b.stalls[call.Operator].since) < patience && !isLastAttempt {
 		return nil
 	}
 	err = fmt.Errorf("its calls keep failing, and have held up the job's other results: %w", err)

@@ -58,6 +58,7 @@ func TestWhenFailingCallsSetResultsAside(t *testing.T) {
 	for _, c := range []struct {
 		operator                                           string
 		failedFor                                          time.Duration
+		newRows                                            int64
 		isForClients, isLastAttempt, isIndispensable, want bool
 	}{
 		{operator: "own", failedFor: time.Second, isForClients: true},
@@ -66,17 +67,20 @@ func TestWhenFailingCallsSetResultsAside(t *testing.T) {
 		{operator: "own", failedFor: time.Minute, isLastAttempt: true, want: true},
 		{operator: "own", failedFor: time.Hour, want: true},
 		{operator: "own", failedFor: time.Hour, isIndispensable: true},
+		{operator: "own", failedFor: time.Hour, newRows: 1},
 		{operator: "shared", failedFor: time.Hour},
 	} {
 		w := &Worker{resources: &resources{}}
 		w.cfg.Graph = &planner.Graph{Plan: p}
 		w.cfg.CanSetAside = func(context.Context, []*pb.Rejection) bool { return !c.isIndispensable }
-		b := &backoff{last: time.Unix(0, 0), failingSince: map[string]time.Time{}}
+		b := &backoff{last: time.Unix(0, 0), stalls: map[string]callStall{}}
+		counts := &pb.OperatorCounts{Name: c.operator}
 		fail := func(isLastAttempt bool) error {
 			call := &lane.CallError{Operator: c.operator, IsForClients: c.isForClients, Began: b.last, Err: errors.New("down")}
-			return w.stalledResults(t.Context(), b, &pb.Manifest{}, call, isLastAttempt)
+			return w.stalledResults(t.Context(), b, &pb.Manifest{Operators: []*pb.OperatorCounts{counts}}, call, isLastAttempt)
 		}
 		first := fail(false)
+		counts.RowsIn = c.newRows
 		b.last = b.last.Add(c.failedFor)
 		if second := fail(c.isLastAttempt); first != nil || (second != nil) != c.want {
 			t.Errorf("%+v: got %v, and then %v", c, first, second)

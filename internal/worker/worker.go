@@ -382,7 +382,7 @@ type backoff struct {
 	rows  int64     // read by the job at the last failure
 	since time.Time // of the first failure with these rows
 
-	failingSince map[string]time.Time // by operator: the start of its first failed call with these rows
+	stalls map[string]callStall // by operator
 }
 
 // failure is the restart strategy. Transient errors and the first few panics restart the job from
@@ -404,7 +404,7 @@ func (w *Worker) failure(ctx context.Context, b *backoff, manifest *pb.Manifest,
 	b.n, b.last = b.n+1, now
 	if rows := checkpoint.RowsRead(manifest); b.n == 1 || rows != b.rows {
 		b.rows, b.since = rows, now
-		b.failingSince = map[string]time.Time{}
+		b.stalls = map[string]callStall{}
 	}
 	isLastAttempt := w.cfg.RestartFor > 0 && now.Sub(b.since) >= w.cfg.RestartFor
 	if rejected := w.stalledResults(ctx, b, manifest, err, isLastAttempt); rejected != nil {
