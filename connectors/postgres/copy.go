@@ -26,6 +26,19 @@ const (
 type copyTurn struct {
 	began      time.Time // when the log was paused
 	firstBlock time.Time
+	mayEnd     bool // see canTakeTurns
+}
+
+// canTakeTurns reports whether a copy can count on another snapshot. That needs a free slot, and on
+// a standby it waits for as long as the primary is idle. Temporary slots count as free, because that
+// of the current snapshot may not be gone yet.
+func (f *feed) canTakeTurns(ctx context.Context) (can bool, err error) {
+	err = f.queries.QueryRow(ctx, `select count(*) < current_setting('max_replication_slots')::int
+		from pg_replication_slots where not temporary`).Scan(&can)
+	if err != nil {
+		return false, fmt.Errorf("count the replication slots: %w", err)
+	}
+	return can && !f.server.Standby, nil
 }
 
 // isOver reports whether the copy must let the log advance. It is called after each block.
@@ -38,7 +51,7 @@ func (f *feed) isOver(turn *copyTurn) bool {
 	isWhole := func(t *capture) bool { return t.at.hasAllRows() }
 	servesQueries := func(t *capture) bool { return isWhole(t) && !t.source.takesUpserts() }
 	switch {
-	case !slices.ContainsFunc(f.tables, isWhole), !f.copying():
+	case !turn.mayEnd, !slices.ContainsFunc(f.tables, isWhole), !f.copying():
 		return false
 	case f.probes.Pending() != 0, f.partial:
 		return lasted > max(minProbedTurn, setup)

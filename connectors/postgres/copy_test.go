@@ -249,3 +249,56 @@ func TestProbeEndsATurn(t *testing.T) {
 	m.maxRows = 1000
 	m.expect()
 }
+
+// The first copy keeps its snapshot if the job has taken the last slot.
+func TestFirstCopyNeedsNoSpareSlot(t *testing.T) {
+	t.Parallel()
+	m := newMirrorRig(t, servertest.StartPostgres(t), "create table a (id int primary key)",
+		"create table big (id int primary key); insert into big select generate_series(1, 4000); analyze big",
+		`select pg_create_physical_replication_slot('filler' || i)
+			from generate_series(2, current_setting('max_replication_slots')::int) i`)
+	m.stall("big")
+	m.reader.(connectors.EndProber).ProbeEnd()
+	for m.table("big").copying() {
+		time.Sleep(minProbedTurn / 5) // the copy outlasts a turn
+		if _, err := m.step(); err != nil {
+			t.Fatal(err)
+		}
+		if outage := m.reader.(connectors.Lagger).Lag().Outage; outage != nil {
+			t.Fatal(outage.Err)
+		}
+	}
+	m.expect()
+}
+
+// connectedFeed catches up, and returns the feed of a new reader at the beginning of a session.
+func (m *mirrorRig) connectedFeed() *feed {
+	m.t.Helper()
+	m.expect()
+	m.stop()
+	m.start()
+	f, ctx := m.reader.(*reader).feed, m.t.Context()
+	f.db.group = &backendGroup{}
+	err := f.identifyServer(ctx)
+	if err != nil {
+		m.t.Fatal(err)
+	}
+	f.closeIdle(ctx)
+	if f.queries, err = f.connect(ctx); err != nil {
+		m.t.Fatal(err)
+	}
+	m.t.Cleanup(func() { closeNow(f.queries) })
+	if f.incarnation, err = incarnationOf(ctx, f.queries); err != nil {
+		m.t.Fatal(err)
+	}
+	return f
+}
+
+func TestStandbyTakesNoTurns(t *testing.T) {
+	t.Parallel()
+	f := newMirrorRig(t, server.Get(t), users).connectedFeed()
+	f.server.Standby = true
+	if can, err := f.canTakeTurns(t.Context()); can || err != nil {
+		t.Errorf("canTakeTurns returns %v, %v", can, err)
+	}
+}

@@ -59,6 +59,9 @@ func (f *feed) snapshot(ctx context.Context) error {
 	if slices.ContainsFunc(tables, (*capture).wantsRows) { // otherwise there may be no snapshot
 		f.answer(probe)
 	}
+	if turn.mayEnd, err = f.canTakeTurns(ctx); err != nil {
+		return err
+	}
 	if err := f.copyTables(ctx, db, tables, turn); err != nil {
 		return err
 	}
