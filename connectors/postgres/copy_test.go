@@ -1,12 +1,14 @@
 package postgres
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/testutil/servertest"
@@ -276,6 +278,9 @@ func (m *mirrorRig) connectedFeed() *feed {
 	m.t.Helper()
 	m.expect()
 	m.stop()
+	tier.Wait(m.t, "the slot to be released", func() bool {
+		return m.Int("select count(*) from pg_replication_slots where active and database = current_database()") == 0
+	})
 	m.start()
 	f, ctx := m.reader.(*reader).feed, m.t.Context()
 	f.db.group = &backendGroup{}
@@ -300,5 +305,21 @@ func TestStandbyTakesNoTurns(t *testing.T) {
 	f.server.Standby = true
 	if can, err := f.canTakeTurns(t.Context()); can || err != nil {
 		t.Errorf("canTakeTurns returns %v, %v", can, err)
+	}
+}
+
+// A snapshot that fails while the log is being read is not mistaken for a broken log.
+func TestSnapshotFailsLate(t *testing.T) {
+	t.Parallel()
+	m := newMirrorRig(t, server.Get(t), users)
+	f := m.connectedFeed()
+	m.Exec("insert into other values (2)")
+	p := &pendingSnapshot{done: make(chan struct{}), err: &pgconn.PgError{Code: insufficientPrivilege}}
+	close(p.done)
+	if err := f.checkSlot(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if err := f.follow(t.Context(), p, nil); !errors.Is(err, p.err) {
+		t.Errorf("the error is %v, want that of the snapshot", err)
 	}
 }

@@ -94,6 +94,8 @@ func (f *feed) follow(ctx context.Context, snapshot *pendingSnapshot, interrupt 
 	switch err = s.receive(ctx); {
 	case errors.Is(err, errCaughtUp):
 		return nil
+	case snapshot != nil && snapshot.isReady && snapshot.err != nil: // the log is not at fault
+		return err
 	case errors.As(err, &refusal) && permanent(err):
 		if err := s.verifyAll(ctx); err != nil { // it explains most refusals
 			return err
