@@ -55,6 +55,8 @@ type feed struct {
 	probes    *endprobe.Tracker         // counts deliveries
 	committed atomic.Pointer[position]  // the last that the job has committed, if it follows the log
 	end       atomic.Uint64             // of the server's log, as of the last verification; 0: unknown
+	returned  atomic.Uint64             // Read has returned all before this LSN; 0 in a snapshot or transaction
+	caughtUp  atomic.Int64              // when returned was last seen at end, in microseconds
 	expires   atomic.Pointer[time.Time] // as in connectors.Lag; nil under backpressure
 	outage    atomic.Pointer[connectors.Outage]
 	waiting   atomic.Pointer[connectors.Outage] // set while a snapshot has waited long for open transactions

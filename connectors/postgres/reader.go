@@ -17,8 +17,7 @@ type reader struct {
 	stop          context.CancelFunc // nil until the first Read starts the feed
 	inTransaction bool
 
-	read  atomic.Uint64 // the LSN up to which Read has returned everything; 0 in a snapshot or transaction
-	since atomic.Int64  // commit time of the last transaction returned, in microseconds
+	since atomic.Int64 // commit time of the last transaction returned, in microseconds
 
 	committed atomic.Pointer[string] // the shared part of the last committed position
 }
@@ -70,7 +69,7 @@ func (r *reader) Read(ctx context.Context) ([]connectors.Chunk, error) {
 			}
 			r.feed.probes.Taken()
 			r.inTransaction = d.inTransaction
-			r.read.Store(uint64(d.read))
+			r.feed.returned.Store(uint64(d.read))
 			r.since.Store(d.since.UnixMicro())
 			if d.chunks != nil {
 				return d.chunks, nil
@@ -101,9 +100,17 @@ func (r *reader) Lag() connectors.Lag {
 	return lag
 }
 
+// publishEnd tells the reader where the log ends.
+func (f *feed) publishEnd(end lsn) {
+	if last := f.end.Load(); last != 0 && f.returned.Load() >= last {
+		f.caughtUp.Store(wall.Now().UnixMicro())
+	}
+	f.end.Store(uint64(end))
+}
+
 // unread measures the rest of the log. The server reports the lag in bytes, not in rows.
 func (r *reader) unread() connectors.Lag {
-	end, read := r.feed.end.Load(), r.read.Load()
+	end, read := r.feed.end.Load(), r.feed.returned.Load()
 	expires := r.feed.expires.Load()
 	behind := max(1, wall.Now().Sub(time.UnixMicro(r.since.Load())))
 	switch {
@@ -111,7 +118,8 @@ func (r *reader) unread() connectors.Lag {
 		return connectors.Lag{Rows: -1, Bytes: -1, Behind: -1}
 	case read == 0:
 		return connectors.Lag{Rows: -1, Bytes: -1, Behind: behind}
-	case read < end:
+	case read < end: // the database may have been silent since the last transaction
+		behind = min(behind, max(1, wall.Now().Sub(time.UnixMicro(r.feed.caughtUp.Load()))))
 		return connectors.Lag{Rows: -1, Bytes: int64(end - read), Behind: behind}
 	case expires == nil:
 		return connectors.Lag{Rows: -1, Bytes: -1, Behind: -1}

@@ -260,7 +260,7 @@ func (s *logStream) verifyUpTo(ctx context.Context, end lsn) error {
 		return err
 	}
 	s.verified = end
-	s.end.Store(uint64(end))
+	s.publishEnd(end)
 	return nil
 }
 
