@@ -247,3 +247,21 @@ func copyOnce(b *testing.B, source mysql.Source, key string) {
 		b.Fatalf("the job has published %d rows, with the error %v", published.Load(), err)
 	}
 }
+
+// A copy that is spoiled again and again ends with its cause.
+func TestCopyGivesUp(t *testing.T) {
+	onBoth(t, func(t *testing.T, db *session) {
+		db.Exec("create table t (id int primary key, n int)", "insert into t select i, 0 from "+series(100),
+			"set binlog_format = statement")
+		f := follow(t, db, mysql.Source{}, "t")
+		f.maxRows = 7
+		for i := range 10 {
+			must(t, f.readUntil("a new copy", func() bool { return f.tables[0].truncations >= i && f.count() > 0 }))
+			f.stop()
+			db.Exec("update t set n = n + 1")
+		}
+		f.stops("started over 10 times", "a transaction has a statement", "--resnapshot t")
+		f.resnapshot()
+		f.expect()
+	})
+}

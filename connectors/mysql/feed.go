@@ -254,6 +254,7 @@ func (f *feed) step(t *table, apply func() error) error {
 }
 
 // maxRestarts is the number of incomplete copies in a row at which a mirrored table is set aside.
+// Any other table then fails, if the log is the cause; see feed.abandon.
 const maxRestarts = 10
 
 // copyAgain schedules a new copy of a table.
@@ -262,7 +263,7 @@ func (f *feed) copyAgain(t *table, why string) {
 	f.stopReads(t)
 	was := t.at
 	t.at = progress{Phase: waiting, Truncate: true, Resync: true, Single: was.Single, Restarts: was.Restarts}
-	if was.Phase == copying {
+	if was.Phase == copying || was.Phase == copied {
 		t.at.Restarts++
 	}
 	if t.at.Restarts >= maxRestarts && t.role == mirrored {

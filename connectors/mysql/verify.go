@@ -149,6 +149,11 @@ func (f *feed) abandon(t *table, kind connectors.ChangeKind, why string) error {
 	switch {
 	case !t.follows(), t.acceptsLosses():
 		return nil
+	case t.role != mirrored && t.at.Restarts+1 >= maxRestarts:
+		// The engine recognizes by its text an error that a snapshot has not remedied.
+		why = strings.ReplaceAll(why, "transaction "+f.transaction(), "a transaction")
+		return t.changed(connectors.Incomplete, "the copy of table "+t.name.String(),
+			fmt.Sprintf("it has started over %d times, and cannot finish while this recurs: %s", maxRestarts, why))
 	case t.keepsTable():
 		f.copyAgain(t, why)
 		return nil
@@ -161,7 +166,10 @@ func (f *feed) abandon(t *table, kind connectors.ChangeKind, why string) error {
 // abandonAll is abandon for a change in the log that may concern any table.
 func (f *feed) abandonAll(why string) error {
 	for _, t := range f.tables {
-		if f.abandon(t, connectors.Incomplete, why) != nil {
+		if err := f.abandon(t, connectors.Incomplete, why); err != nil {
+			if t.keepsTable() { // only its own copy has failed
+				return err
+			}
 			return connectors.Changed(connectors.Incomplete, "the binlog", why)
 		}
 	}
