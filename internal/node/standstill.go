@@ -64,7 +64,7 @@ func (r reading) stuckSource(hasLookups bool) string {
 			return source.Name
 		}
 		lag := r.lags[source.Name].Since
-		if isAllStill && (lag > 0 || r.last.Transaction != nil) {
+		if isAllStill && (lag >= time.Second || r.last.Transaction != nil) {
 			return source.Name
 		}
 		// No row of the transaction may have arrived yet. But a short lag is only a recent change, and
