@@ -268,6 +268,18 @@ func TestBenchFresh(t *testing.T) {
 	}
 }
 
+// The benchmark fails unless each view ends with the rows that PostgreSQL computes.
+func TestBenchApp(t *testing.T) {
+	tier.Full(t)
+	url := servertest.StartPostgres(t).URL("postgres")
+	got := bench(t, "app", "--postgres", url, "--rows=3000", "--views=4", "--json")
+	for _, operation := range []string{"build", "new column", "new table and a second edit", "migration"} {
+		if got[operation+": slowest fresh read"].Value == 0 || got[operation+": failed plain reads"].Value > 0 {
+			t.Errorf("%s: the figures are %+v", operation, got)
+		}
+	}
+}
+
 // The benchmark fails unless each report matches PostgreSQL's answer.
 func TestBenchTPCC(t *testing.T) {
 	tier.Full(t)
