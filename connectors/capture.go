@@ -29,7 +29,8 @@ type Capture struct {
 	InsertsOnly bool   // the source is an append-only stream of inserted rows, without Changes
 	HasTimes    bool   // the reader supports CapturedTable.NeedsTimes
 	// CopiesAgain means that the reader takes a new snapshot by itself if the table has been replaced,
-	// or DDL has changed its rows. It fails only if the table no longer has the planned columns and key.
+	// or DDL has changed its rows. It fails only if the table no longer has the planned columns and key,
+	// or has CapturedTable.NeedsEveryChange.
 	CopiesAgain bool
 	// UnenforcedKey means that the table may violate the key of its ChangeSchema. The source deletes a row
 	// before it inserts the next one with that key, so the job stops at an OpInsert of a key that it has.
@@ -110,6 +111,9 @@ type CapturedTable struct {
 	// chunk with a later Through every few seconds, even if no table changes, and before its lag is
 	// first empty.
 	NeedsTimes bool
+	// NeedsEveryChange is set if a result depends on more than the table's current rows. A new snapshot
+	// skips the unread changes, so the reader returns a ChangeError instead of following a migration.
+	NeedsEveryChange bool
 	// State is the reader's durable store for this table. It is nil if the caller commits no positions.
 	State State
 }

@@ -55,6 +55,9 @@ type DescribeRequest struct {
 	// ColumnsOnly is set if the schema serves only to compile SQL, and the source will be described again
 	// before it is read. The source may then omit the identity and the encodings of its columns.
 	ColumnsOnly bool
+	// ChecksLog asks a CaptureSource to fail, as its reader would, unless the change log continues the
+	// position in Known.
+	ChecksLog bool
 	// Schemaless has the lowercase names of the columns and fields that the job reads only with JSON
 	// operators. An inferred struct would hide their members outside the sample.
 	Schemaless []string

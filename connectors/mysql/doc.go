@@ -35,7 +35,7 @@
 // position only records the definitions under which the job has read its columns. A statement that
 // may have changed their values causes a new copy; see ddl.go. That copy waits until the log has
 // been read to its end, so a series of migrations costs one copy. A source with ChangesOnly or
-// InsertsOnly fails instead.
+// InsertsOnly fails instead, as does a table whose results need every change.
 //
 // The package has no sink.
 package mysql

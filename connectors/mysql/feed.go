@@ -283,7 +283,7 @@ func (f *feed) copyAgain(t *table, why string) {
 // connectors.MirroredTable.Queried.
 func (f *feed) copyForQueries(name connectors.TableName) {
 	for _, t := range f.tables {
-		if t.role == queried && t.keepsTable() && t.name == name && t.follows() {
+		if t.role == queried && t.maySkipChanges() && t.name == name && t.follows() {
 			f.copyAgain(t, "its destination is copied again")
 		}
 	}

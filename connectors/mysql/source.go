@@ -151,6 +151,9 @@ func (s tableSource) Describe(ctx context.Context, req connectors.DescribeReques
 	if settings != nil && dryrun.Checking(ctx) {
 		s.diagnose(ctx, conn, settings, t, req)
 	}
+	if err == nil && req.ChecksLog {
+		err = s.checkLog(ctx, conn, settings, req)
+	}
 	if err != nil {
 		return nil, nil, err
 	}
@@ -188,11 +191,20 @@ func (s tableSource) diagnose(ctx context.Context, conn *server.Conn, settings *
 	if t != nil {
 		dryrun.Problem(ctx, s.refusal(t))
 	}
-	if settings.Err() == nil && req.Known != nil && len(req.Known.Splits) > 0 {
-		table := connectors.CapturedTable{Name: req.Source, Source: s, Position: req.Known.Splits[0].Position,
-			SkipLost: req.SkipLost}
-		dryrun.Problem(ctx, checkPosition(ctx, conn, settings, table))
+	if settings.Err() == nil {
+		dryrun.Problem(ctx, s.checkLog(ctx, conn, settings, req))
 	}
+}
+
+// checkLog implements connectors.DescribeRequest.ChecksLog.
+func (s tableSource) checkLog(ctx context.Context, conn *server.Conn, settings *server.Settings,
+	req connectors.DescribeRequest) error {
+	if err := settings.Err(); err != nil || req.Known == nil || len(req.Known.Splits) == 0 {
+		return err
+	}
+	table := connectors.CapturedTable{Name: req.Source, Source: s, Position: req.Known.Splits[0].Position,
+		SkipLost: req.SkipLost}
+	return checkPosition(ctx, conn, settings, table)
 }
 
 func (s tableSource) Open(ctx context.Context, req connectors.OpenRequest) (connectors.Reader, error) {

@@ -143,6 +143,12 @@ func (t *table) redefinedColumn() string {
 	return ""
 }
 
+// maySkipChanges reports whether a new copy may replace the table's unread changes. During a copy,
+// no result has seen the table yet.
+func (t *table) maySkipChanges() bool {
+	return t.keepsTable() && (!t.NeedsEveryChange || t.at.Phase != complete)
+}
+
 // abandon handles a table whose rows the log no longer explains. It schedules a new copy, or
 // returns the error that stops the job.
 func (f *feed) abandon(t *table, kind connectors.ChangeKind, why string) error {
@@ -154,7 +160,7 @@ func (f *feed) abandon(t *table, kind connectors.ChangeKind, why string) error {
 		why = strings.ReplaceAll(why, "transaction "+f.transaction(), "a transaction")
 		return t.changed(connectors.Incomplete, "the copy of table "+t.name.String(),
 			fmt.Sprintf("it has started over %d times, and cannot finish while this recurs: %s", maxRestarts, why))
-	case t.keepsTable():
+	case t.maySkipChanges():
 		f.copyAgain(t, why)
 		return nil
 	case kind == connectors.Incomplete:
@@ -167,7 +173,7 @@ func (f *feed) abandon(t *table, kind connectors.ChangeKind, why string) error {
 func (f *feed) abandonAll(why string) error {
 	for _, t := range f.tables {
 		if err := f.abandon(t, connectors.Incomplete, why); err != nil {
-			if t.keepsTable() { // only its own copy has failed
+			if t.keepsTable() { // the error concerns only this table
 				return err
 			}
 			return connectors.Changed(connectors.Incomplete, "the binlog", why)

@@ -168,8 +168,11 @@ func (s *logStream) rowChanged(ctx context.Context, kind byte) error {
 		return nil
 	}
 	for _, t := range s.following[leaf] {
-		if t.source.mirrors() {
-			return s.resnapshot(ctx, t, "it was a partition for a while")
+		const why = "it was a partition for a while"
+		if t.maySkipChanges() {
+			return s.resnapshot(ctx, t, why)
+		} else if t.source.mirrors() {
+			return t.altered(why)
 		}
 	}
 	for _, t := range s.following[s.change.relation] {
@@ -221,7 +224,7 @@ func (s *logStream) appendChange(ctx context.Context, t *capture, kind byte) err
 	switch {
 	case (c.hasOld && len(c.old.kinds) != len(t.layout)) || (c.hasNew && len(c.new.kinds) != len(t.layout)):
 		return errMessage
-	case t.mismatch != "" && t.source.mirrors():
+	case t.mismatch != "" && t.maySkipChanges():
 		return s.resnapshot(ctx, t, t.mismatch)
 	case t.mismatch != "" && !t.acceptsLosses():
 		return t.altered("%s", t.mismatch)
@@ -281,7 +284,7 @@ func (s *logStream) checkLabels(ctx context.Context, t *capture, row *tuple) err
 		switch {
 		case hadLabels():
 			// The verification has found them.
-		case t.source.mirrors():
+		case t.maySkipChanges():
 			return s.resnapshot(ctx, t, why)
 		default:
 			return t.altered("%s", why)

@@ -23,14 +23,7 @@ func (s *Sink) Probe(ctx context.Context, _ connectors.Env) error {
 
 // diagnose reports the problems that a reader would encounter. If the table is missing, c is nil.
 func (s Source) diagnose(ctx context.Context, db *pgx.Conn, req connectors.DescribeRequest, c *catalog) {
-	// The columns that the job reads are not known yet, so openSample compares them.
-	table := connectors.CapturedTable{Name: req.Source, Source: s, Schema: arrow.NewSchema(nil, nil),
-		SkipLost: req.SkipLost}
-	if req.Known != nil && len(req.Known.Splits) > 0 {
-		table.Position = req.Known.Splits[0].Position
-	}
-	f := newFeed(connectors.LogRequest{Env: req.Env, Tables: []connectors.CapturedTable{table}})
-	f.queries = db
+	f := s.feedToCheck(db, req)
 	dryrun.Problem(ctx, s.Capabilities().Advise(f.load(), req.Source))
 	t, setup := f.tables[0], s.checkSetup(ctx, db, c, f.slot)
 	dryrun.Problem(ctx, setup)
@@ -47,19 +40,59 @@ func (s Source) diagnose(ctx context.Context, db *pgx.Conn, req connectors.Descr
 		dryrun.Problem(ctx, s.checkFirstStart(ctx, db, c, f.slot))
 		return
 	}
-	// A running job moves its slot past the checkpoint that we have read.
-	var active bool
-	err := db.QueryRow(ctx, "select exists (select from pg_replication_slots where slot_name = $1 and active)",
-		f.slot).Scan(&active)
-	if err == nil && t.at.Table != nil && !s.mirrors() {
+	var err error
+	if t.at.Table != nil && !s.mirrors() {
 		err = t.compare(t.at.Table, c)
 	}
-	if err == nil && !active && unreachable == nil {
-		err = f.checkSlot(ctx)
+	if err == nil && unreachable == nil {
+		err = f.checkPosition(ctx)
 	}
-	if !errors.Is(err, errRestart) {
-		dryrun.Problem(ctx, s.Capabilities().Advise(err, req.Source))
+	dryrun.Problem(ctx, s.Capabilities().Advise(err, req.Source))
+}
+
+// feedToCheck returns a feed for the table's committed position, which is never run.
+func (s Source) feedToCheck(db *pgx.Conn, req connectors.DescribeRequest) *feed {
+	// The columns that the job reads are not known yet, so openSample compares them.
+	table := connectors.CapturedTable{Name: req.Source, Source: s, Schema: arrow.NewSchema(nil, nil),
+		SkipLost: req.SkipLost}
+	if req.Known != nil && len(req.Known.Splits) > 0 {
+		table.Position = req.Known.Splits[0].Position
 	}
+	f := newFeed(connectors.LogRequest{Env: req.Env, Tables: []connectors.CapturedTable{table}})
+	f.queries = db
+	return f
+}
+
+// checkPosition is checkSlot for a feed that is never run.
+func (f *feed) checkPosition(ctx context.Context) error {
+	// A running job moves its slot past the checkpoint that we have read.
+	var active bool
+	err := f.queries.QueryRow(ctx, "select exists (select from pg_replication_slots where slot_name = $1 and active)",
+		f.slot).Scan(&active)
+	if err != nil || (active && f.history.Database == f.server.Database) {
+		return err
+	}
+	if err := f.checkSlot(ctx); !errors.Is(err, errRestart) {
+		return err
+	}
+	return nil
+}
+
+// checkLog implements connectors.DescribeRequest.ChecksLog.
+func (s Source) checkLog(ctx context.Context, db *pgx.Conn, req connectors.DescribeRequest, c *catalog) error {
+	f := s.feedToCheck(db, req)
+	t := f.tables[0]
+	if err := f.load(); err != nil || !t.at.follows() {
+		return err
+	}
+	if was := t.at.Table; was != nil && c.isNamesakeOf(was) {
+		return t.replaced(was, c)
+	}
+	defer f.closeIdle(ctx)
+	if err := f.identifyServer(ctx); err != nil {
+		return err
+	}
+	return f.checkPosition(ctx)
 }
 
 // checkFirstStart tests that the slot could be created.

@@ -215,7 +215,7 @@ func (f *feed) rewind() error {
 		switch {
 		case !t.at.follows() || t.at.LSN == f.lsn:
 			// It continues with the others.
-		case t.source.mirrors(): // it was set aside while they advanced, or read through another slot
+		case t.maySkipChanges(): // it was set aside while they advanced, or read through another slot
 			f.copyAgain(t)
 		default:
 			return t.incomplete("it was read through another replication slot before")

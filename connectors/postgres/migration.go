@@ -20,7 +20,8 @@ import (
 //
 // The table is copied unless the catalog proves that its rows are unchanged. Some harmless
 // sequences therefore cause a copy, such as ADD COLUMN and VACUUM FULL while the job is down. A
-// source with ChangesOnly or InsertsOnly cannot copy its table again, and fails instead.
+// source with ChangesOnly or InsertsOnly cannot copy its table again, and fails instead. So does
+// a table whose results need every change.
 
 // lineage lists the columns that a table has had since it was copied. The log names its columns,
 // but does not number them, and may be older than the catalog.
@@ -154,7 +155,7 @@ func (t *capture) checkQueried(c *catalog, incarnation, user string) error {
 		}
 	}
 	if was := t.at.Table; was != nil {
-		if c.OID != was.OID && c.Schema != was.Schema { // a namesake on the search path is no successor
+		if c.isNamesakeOf(was) {
 			return t.replaced(was, c)
 		}
 		if err := t.compareColumns(was, c); err != nil {
@@ -168,6 +169,12 @@ func (t *capture) checkQueried(c *catalog, incarnation, user string) error {
 		return invalid("source %q: %s", t.Name, problem)
 	}
 	return t.checkPlan(c, user)
+}
+
+// isNamesakeOf reports whether the search path now leads to a table in another schema, which is no
+// successor of the earlier one.
+func (c *catalog) isNamesakeOf(was *definition) bool {
+	return c.OID != was.OID && c.Schema != was.Schema
 }
 
 // unloggedChange describes how DDL may have changed the rows of a table without the log,

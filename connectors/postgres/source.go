@@ -104,6 +104,11 @@ func (s Source) describe(ctx context.Context, req connectors.DescribeRequest) (
 	if err != nil {
 		return nil, nil, err
 	}
+	if req.ChecksLog {
+		if err := s.checkLog(ctx, db, req, c); err != nil {
+			return nil, nil, err
+		}
+	}
 	// On resume, the reader runs the checks, because it can compare the catalog with its position.
 	// Suggesting SQL that merely repairs the setup would hide that changes were missed.
 	if req.Known == nil && !dryrun.Active(ctx) {

@@ -97,12 +97,9 @@ func (s *logStream) detoast(ctx context.Context, t *capture, op string) (*tuple,
 }
 
 // skipsLocked reports whether a locked table gets a new snapshot, so that the other tables can
-// continue. A query of the table's history would lose the changes up to that snapshot.
+// continue.
 func (f *feed) skipsLocked(t *capture) bool {
-	if !t.source.mirrors() {
-		return false
-	}
-	return t.source.takesUpserts() || (len(f.tables) > 1 && !t.NeedsTimes)
+	return t.maySkipChanges() && (t.source.takesUpserts() || len(f.tables) > 1)
 }
 
 // hasValues reports whether some columns of a logged row have the given values, as far as the log has them.

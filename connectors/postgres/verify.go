@@ -86,7 +86,9 @@ func (f *feed) verify(ctx context.Context, db *pgx.Conn, tables []*capture) erro
 				return err
 			}
 		case was != nil:
-			why = t.unloggedChange(was, c)
+			if why = t.unloggedChange(was, c); why != "" && !t.maySkipChanges() {
+				return t.altered("%s", why)
+			}
 		case c.Published == nil: // it has lost its key for a moment
 			why = "it has left publication " + t.source.publication()
 		}
@@ -387,6 +389,12 @@ func (t *capture) repartitioned(ctx context.Context, db *pgx.Conn, was *definiti
 	return append(changed, added...), cmp.Or(why, fmt.Sprintf("partition %s was attached with rows", attached)), nil
 }
 
+// maySkipChanges reports whether a new snapshot may replace the table's unread changes after a
+// migration. During a snapshot, no result has seen the table yet.
+func (t *capture) maySkipChanges() bool {
+	return t.source.mirrors() && (!t.NeedsEveryChange || !t.at.hasAllRows())
+}
+
 // resnapshot schedules a new snapshot after maintenance that is too routine to stop a job for. It
 // always returns an error, which is errRestart on success.
 func (f *feed) resnapshot(ctx context.Context, t *capture, why string) error {
@@ -417,7 +425,7 @@ func (f *feed) copyAgain(t *capture) {
 	}
 	for _, query := range f.tables {
 		m := query.source.mirror
-		if m != nil && m.Queried && m.Name == t.source.mirror.Name && query.at.follows() {
+		if m != nil && m.Queried && m.Name == t.source.mirror.Name && query.at.follows() && query.maySkipChanges() {
 			f.copyAgain(query)
 		}
 	}

@@ -24,6 +24,19 @@ func isCaptured(n *plan.Node) bool {
 	return n.Source != nil && connectors.OfSource(n.Impl).IsChangelog()
 }
 
+// NeedsEveryChange reports whether a result depends on more than the current rows of a captured table:
+// on its history, a log of its changes, or rows that cannot be retracted. It takes the table's source
+// and the nodes downstream.
+func NeedsEveryChange(nodes []*plan.Node) bool {
+	return slices.ContainsFunc(nodes, func(n *plan.Node) bool {
+		if n.Changes == nil {
+			return n.History != nil || n.Kind == plan.KindInserts
+		}
+		restoresChangelog := func(x *plan.Node) bool { return x.Recall != nil && x.Recall.Change == n.Changes.Op }
+		return n.Changes.Key == nil && !slices.ContainsFunc(nodes, restoresChangelog)
+	})
+}
+
 // addSource adds a source, and normalizes it if it is a captured table.
 func (b *Builder) addSource(n *plan.Node) (*typedNode, error) {
 	if err := b.describeSource(n); err != nil {

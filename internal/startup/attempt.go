@@ -140,8 +140,8 @@ func try(ctx context.Context, env *Env, flags Flags, a Attempt, head checkpoint.
 		return d, failure{error: err, intent: intent}
 	}
 	intent, tried := a.withRemedy(intent, last)
-	if a.rejected().areVital && tried != newSnapshots && intent.Rejections != nil {
-		return d, base.WithKind(base.Invalid, errors.New(intent.Rejections[0].Error)) // it has outlasted a snapshot
+	if err := a.checkMaySetAside(intent.Rejections, tried); err != nil {
+		return d, err
 	}
 	intent = a.withStatements(intent, env.Job.Outline, last)
 	if d, err = prepare(ctx, env, intent, head); err != nil {
@@ -151,6 +151,17 @@ func try(ctx context.Context, env *Env, flags Flags, a Attempt, head checkpoint.
 		return d, failure{error: err, intent: intent, wasDecided: true}
 	}
 	return d, nil
+}
+
+// checkMaySetAside fails if a rejection that a remedy has left over may concern a vital result.
+// CanContinue has approved only the rejections that no snapshot was expected to remedy.
+func (a Attempt) checkMaySetAside(left []*pb.Rejection, tried remedy) error {
+	for _, r := range left {
+		if a.rejected().areVital && (tried != newSnapshots || isRepeated(r, a.failedBefore)) {
+			return base.WithKind(base.Invalid, errors.New(r.Error))
+		}
+	}
+	return nil
 }
 
 // intent combines the flags, the requests of the owner and the failures of the previous term.
@@ -211,6 +222,9 @@ func (a Attempt) After(err error) (Attempt, bool) {
 		return a, false
 	}
 	found, isRejected := errors.AsType[rejected](err)
+	// A result that is set aside would get the added column as soon as it is tried again.
+	widening, widens := errors.AsType[wideningError](err)
+	areVital := a.rejected().areVital || (widens && !widening.isOfClient)
 	repair, hasRepair := f.intent.repairs.suspect()
 	hasRepair = hasRepair && !a.Own.IsRepair()
 	switch {
@@ -220,7 +234,7 @@ func (a Attempt) After(err error) (Attempt, bool) {
 		a.findings = findings{rejected: found}
 	case f.remedy == newSnapshots && a.retry != nil:
 		a.retry = nil // A result that still fails must not take the table's readers with it.
-	case f.remedy != noRemedy && !a.rejected().areVital:
+	case f.remedy != noRemedy && !areVital:
 		a.findings.futile = f.remedy
 	case f.intent.clients.applied != nil:
 		return a.blameStatements(f.intent.clients, err), true

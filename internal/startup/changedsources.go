@@ -11,6 +11,7 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/plan"
+	"github.com/sabot-stream/sabot/internal/planner"
 )
 
 // If a migration changes a column or the key of a captured table, the job takes the first of these
@@ -48,7 +49,13 @@ func yieldsToSnapshot(p *plan.Plan, r *pb.Rejection) bool {
 		return false
 	}
 	source := p.Node(r.Operator)
-	return source != nil && isRepeatable(source) && !needsOwner(p, r, resultsAfter(p, r.Operator))
+	if source == nil || !isRepeatable(source) || needsOwner(p, r, resultsAfter(p, r.Operator)) {
+		return false
+	}
+	// The snapshot skips the unread changes in all sources of the table.
+	return !slices.ContainsFunc(p.Nodes, func(n *plan.Node) bool {
+		return n.IsTwinOf(source) && planner.NeedsEveryChange(p.Downstream(n))
+	})
 }
 
 // CanContinue reports whether another start may overcome some rejections, by new snapshots or
@@ -80,8 +87,7 @@ func (a *analysis) findChangedColumns() (all []*pb.Rejection) {
 			continue
 		}
 		for _, f := range known.Fields() {
-			now, exists := source.Schema.FieldsByName(f.Name)
-			if was.ColumnIndex(f.Name) < 0 || source.hasLost(f.Name) || (exists && arrow.TypeEqual(now[0].Type, f.Type)) {
+			if was.ColumnIndex(f.Name) < 0 || source.hasLost(f.Name) || source.hasColumn(f) {
 				continue
 			}
 			text := fmt.Sprintf("column %q of table %q has been renamed, or has changed its type", f.Name,
@@ -98,6 +104,12 @@ func (a *analysis) findChangedColumns() (all []*pb.Rejection) {
 	return all
 }
 
+// hasColumn reports whether the table has a column with the name and the type of f.
+func (s Source) hasColumn(f arrow.Field) bool {
+	now, exists := s.Schema.FieldsByName(f.Name)
+	return exists && arrow.TypeEqual(now[0].Type, f.Type)
+}
+
 // withNewSnapshots returns the intent of a start that reads the changed tables again, instead of
 // setting their readers aside. It returns false if that remedies no rejection. earlier lists the
 // rejections of the term before, which a snapshot has not remedied.
@@ -112,8 +124,7 @@ func (in Intent) withNewSnapshots(last *pb.Manifest, earlier []*pb.Rejection) (I
 	next := in
 	next.Rejections = nil
 	for _, r := range in.Rejections {
-		hasBeenTried := slices.ContainsFunc(earlier, func(e *pb.Rejection) bool { return e.Error == r.Error })
-		if hasBeenTried || !yieldsToSnapshot(stored, r) {
+		if isRepeated(r, earlier) || !yieldsToSnapshot(stored, r) {
 			next.Rejections = append(next.Rejections, r)
 			continue
 		}
@@ -123,4 +134,8 @@ func (in Intent) withNewSnapshots(last *pb.Manifest, earlier []*pb.Rejection) (I
 		}
 	}
 	return next, next.remedied != nil
+}
+
+func isRepeated(r *pb.Rejection, earlier []*pb.Rejection) bool {
+	return slices.ContainsFunc(earlier, func(e *pb.Rejection) bool { return e.Error == r.Error })
 }

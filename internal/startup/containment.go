@@ -186,12 +186,14 @@ func (c Containment) queryOf(n *plan.Node) *plan.Query {
 }
 
 // hasRepeatableInput reports whether a result reads only constants, tables that can be copied
-// again, and views that stay. A stream may expire while the result is set aside.
+// again, and views that stay. A stream may expire while the result is set aside, and no copy
+// restores the history of a table.
 func (c Containment) hasRepeatableInput(n *plan.Node, failed []*plan.Node) bool {
 	isStored := c.storedInputs(n, failed)
 	mayExpire := false
 	c.Plan.WalkUpstream(n, func(x *plan.Node) bool {
-		mayExpire = mayExpire || (x.Source != nil && !isStored[x] && !isRepeatable(x))
+		isStream := x.Source != nil && (!isRepeatable(x) || x.Source.History != "")
+		mayExpire = mayExpire || (isStream && !isStored[x])
 		return !isStored[x]
 	})
 	return !mayExpire

@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/apache/arrow-go/v18/arrow"
+
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
@@ -248,10 +250,41 @@ func (d *inputDescriber) source(ctx context.Context, n *plan.Node, req connector
 		return Source{}, err
 	}
 	source := Source{Schema: connectors.KeepAnnotations(batch.NormalizeSchema(schema), schema), Splits: splits}
-	if known != nil && !slices.Contains(d.intent.Resnapshot, n.Name) {
+	switch {
+	case known == nil: // it has nothing to continue
+	case !slices.Contains(d.intent.Resnapshot, n.Name):
 		source.follow(connectors.IdentityOf(known.Schema))
+		return source, d.checkMigration(ctx, n, source, req)
+	case known.Schema != nil && d.was.Inputs[n.Name] == nil && d.intent.followsMigration(d.was, n): // for SQL, see resolve
+		source.Schema = withoutAddedColumns(source.Schema, known.Schema)
+		if inKey := addedColumns(known.Schema, source.Schema); inKey != nil {
+			return source, base.WithKind(base.Invalid, wideningError{table: n.TableName(), column: inKey[0]})
+		}
 	}
 	return source, nil
+}
+
+// checkMigration fails if the columns in use of a captured table differ because it is another table,
+// as in a wrong database. Following a migration discards the position, so no reader could tell later.
+func (d *inputDescriber) checkMigration(ctx context.Context, n *plan.Node, now Source,
+	req connectors.DescribeRequest) error {
+	was, known := d.was.Node(n.Name), req.Known.Schema
+	readsOn := !d.intent.Drain && !d.known.GetEnded()
+	if !readsOn || was == nil || known == nil || !planner.IsRereadWhole(n.Impl) {
+		return nil
+	}
+	differs := func(f arrow.Field) bool {
+		return was.ColumnIndex(f.Name) >= 0 && (!now.hasColumn(f) || now.hasLost(f.Name))
+	}
+	if !slices.ContainsFunc(known.Fields(), differs) {
+		return nil
+	}
+	if !connectors.OfSource(n.Impl).Capture.CopiesAgain {
+		return now.recorded.Compare(now.found, nil)
+	}
+	req.ChecksLog = true
+	_, _, err := n.Impl.(connectors.Source).Describe(ctx, req)
+	return err
 }
 
 // checkRequestedSnapshot runs the checks of a first start for a table that a request reads again. A

@@ -52,3 +52,15 @@ func TestFailedResultsAreTriedAgain(t *testing.T) {
 		}
 	}
 }
+
+// The snapshot for one table must not set the vital results of another aside.
+func TestRepeatedRejectionStaysVital(t *testing.T) {
+	repeated, other := []*pb.Rejection{{Error: "again"}}, []*pb.Rejection{{Error: "dispensable"}}
+	a := Attempt{areVital: true, failedBefore: repeated}
+	if a.checkMaySetAside(repeated, newSnapshots) == nil {
+		t.Error("a rejection that has outlasted its snapshot may set vital results aside")
+	}
+	if err := a.checkMaySetAside(other, newSnapshots); err != nil {
+		t.Errorf("a new rejection stops the job: %v", err)
+	}
+}

@@ -65,6 +65,24 @@ func resolve(ctx context.Context, env *Env, intent Intent, facts *Facts) error {
 			p, unbound, err = d.compile(env, intent, outline, req)
 		}
 	}
+	var refusal error
+	if err == nil {
+		refusal = intent.checkNotWidened(d.was, p)
+	}
+	if refusal != nil {
+		req.Describe = func(n *plan.Node) (*arrow.Schema, error) {
+			now, err := d.describe(n)
+			if err != nil || !intent.followsMigration(d.was, n) {
+				return now, err
+			}
+			return withoutAddedColumns(now, recordedSchemas(d.was, n.TableName())...), nil
+		}
+		// The statements that are built again share one source, so this fails if they need different columns.
+		if p, unbound, err = d.compile(env, intent, outline, req); err != nil {
+			return cmp.Or(d.failure, refusal)
+		}
+		err = intent.checkNotWidened(d.was, p)
+	}
 	_, isFromClient := errors.AsType[planner.ClientErrors](err)
 	switch {
 	case err == nil:

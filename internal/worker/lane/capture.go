@@ -19,6 +19,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/base/clock"
 	"github.com/sabot-stream/sabot/internal/codec/changecodec"
 	"github.com/sabot-stream/sabot/internal/plan"
+	"github.com/sabot-stream/sabot/internal/planner"
 	"github.com/sabot-stream/sabot/internal/worker/pack"
 )
 
@@ -84,6 +85,7 @@ func (s *activeSplit) capturedTable() connectors.CapturedTable {
 	}
 	if s.in.spec.Capture != nil {
 		t.Key = s.in.spec.Capture.Key
+		t.NeedsEveryChange = s.in.downstream != nil && planner.NeedsEveryChange(s.in.downstream())
 	}
 	eventTime, _ := s.in.spec.EventTime() // is computed before the stored values are filled in
 	for _, f := range t.Schema.Fields() {

@@ -1,0 +1,128 @@
+package startup
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/plan"
+	"github.com/sabot-stream/sabot/internal/rows/schemacodec"
+)
+
+// A column that a table has gained may be confidential. --resnapshot adds it to SELECT *, but the
+// snapshot after a migration must not, because nobody has asked for it.
+
+// followsMigration reports whether the job itself has decided to read the table of a source again.
+func (in Intent) followsMigration(stored *plan.Plan, source *plan.Node) bool {
+	return source.Source != nil && slices.ContainsFunc(in.remedied, func(r *pb.Rejection) bool {
+		return stored.TableReadBy(r.Operator) == source.TableName()
+	})
+}
+
+// wideningError refuses a snapshot that would make a result read an added column.
+type wideningError struct {
+	table, column string
+	isOfClient    bool // the result is a client view, which must not stop the job
+}
+
+func (e wideningError) Error() string {
+	return fmt.Sprintf("a new snapshot would add column %q of table %q to results that do not read it yet. To accept "+
+		"that, start the job with --resnapshot %[2]s", e.column, e.table)
+}
+
+// addedColumns returns the columns of now that an earlier schema lacks, also under another name.
+func addedColumns(earlier, now *arrow.Schema) (added []string) {
+	recorded, found := connectors.IdentityOf(earlier), connectors.IdentityOf(now)
+	isKnown := map[string]bool{}
+	for _, f := range earlier.Fields() {
+		id, ok := recorded.IDOf(f.Name)
+		isKnown[id] = ok
+	}
+	for _, f := range now.Fields() {
+		if id, _ := found.IDOf(f.Name); !isKnown[id] && !earlier.HasField(f.Name) && f.Name != connectors.RowID {
+			added = append(added, f.Name)
+		}
+	}
+	return added
+}
+
+// withoutAddedColumns returns the columns of now that are in its key or in some earlier schema.
+func withoutAddedColumns(now *arrow.Schema, earlier ...*arrow.Schema) *arrow.Schema {
+	key, _ := connectors.ChangeKey(now)
+	lacking := map[string]int{}
+	for _, schema := range earlier {
+		for _, name := range addedColumns(schema, now) {
+			lacking[name]++
+		}
+	}
+	isAdded := func(f arrow.Field) bool {
+		return len(earlier) > 0 && lacking[f.Name] == len(earlier) && !slices.Contains(key, f.Name)
+	}
+	return arrow.NewSchema(slices.DeleteFunc(now.Fields(), isAdded), new(now.Metadata()))
+}
+
+// recordedSchemas returns the columns of a table in each revision of a plan's statements.
+func recordedSchemas(p *plan.Plan, table string) (all []*arrow.Schema) {
+	for revision := 1; revision <= p.Revision; revision++ {
+		name := table
+		if revision > 1 {
+			name = fmt.Sprint(table, ".", revision)
+		}
+		if input := p.Inputs[name]; input != nil {
+			if schema, err := schemacodec.Decode(input.Columns.Schema); err == nil { // the compilation reports it
+				all = append(all, schema)
+			}
+		}
+	}
+	return all
+}
+
+// checkNotWidened returns a wideningError if an unchanged statement of next begins to read a column
+// that has been added to a migrated table.
+func (in Intent) checkNotWidened(stored, next *plan.Plan) error {
+	for _, n := range next.Nodes {
+		input := next.Inputs[n.Name]
+		if input == nil || !in.followsMigration(stored, n) {
+			continue
+		}
+		now, err := schemacodec.Decode(input.Columns.Schema)
+		if err != nil {
+			return err
+		}
+		for _, earlier := range recordedSchemas(stored, n.TableName()) {
+			for _, column := range addedColumns(earlier, now) {
+				if q := newReaderOf(stored, next, input.Table, column); q != nil {
+					isOfClient := next.Script.ClientViews()[q.Name]
+					return base.WithKind(base.Invalid, wideningError{n.TableName(), column, isOfClient})
+				}
+			}
+		}
+	}
+	return nil
+}
+
+// newReaderOf returns an unchanged statement that reads a column in next but not in stored, or nil.
+func newReaderOf(stored, next *plan.Plan, table, column string) *plan.Query {
+	for _, q := range next.Queries {
+		hasRead := func(was *plan.Query) bool { return was.Name == q.Name && readsColumn(was, table, column) }
+		isNewReader := readsColumn(q, table, column) && !slices.ContainsFunc(stored.Queries, hasRead)
+		if isNewReader && textOf(stored, q.Name) == textOf(next, q.Name) {
+			return q
+		}
+	}
+	return nil
+}
+
+// textOf returns the SQL of a view or a sink, or "" if the plan has none of that name.
+func textOf(p *plan.Plan, result string) string {
+	for _, r := range p.Relations {
+		if r.Name == result && r.Kind != plan.TableRelation {
+			return r.SQL
+		}
+	}
+	return ""
+}
