@@ -2,11 +2,13 @@ package kafka
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
@@ -57,7 +59,13 @@ func (g *group) run(ctx context.Context) {
 		err := explain(g.admin.CommitAllOffsets(short, g.name, offsets), permGroup, g.name)
 		cancel()
 		if err != nil && err.Error() != logged && g.log != nil {
-			g.log.Warn("kafka: cannot commit offsets for monitoring; the job does not need them", "group", g.name, "error", err)
+			level := slog.LevelWarn
+			// A new cluster takes seconds to create its topic of offsets.
+			if kerr.IsRetriable(err) || errors.Is(err, context.DeadlineExceeded) {
+				level = slog.LevelInfo
+			}
+			g.log.Log(ctx, level, "kafka: cannot commit offsets for monitoring; the job does not need them",
+				"group", g.name, "error", err)
 			logged = err.Error()
 		}
 	}
