@@ -18,6 +18,7 @@ import (
 	"github.com/sabot-stream/sabot/arrow/vector"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/testutil/servertest"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/internal/worker/readerstate"
 )
 
@@ -267,7 +268,7 @@ func (m *mirrorRig) table(name string) *replica {
 // until reads until a condition holds. It tests it whenever there is nothing to read.
 func (m *mirrorRig) until(what string, holds func() bool) {
 	m.t.Helper()
-	for end := time.Now().Add(time.Minute); ; {
+	for end := time.Now().Add(tier.Timeout); ; {
 		delivered, err := m.step()
 		switch {
 		case err != nil:
