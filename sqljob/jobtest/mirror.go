@@ -45,7 +45,7 @@ func (d *database) tableOf(name connectors.TableName) *source {
 		name.Schema = d.schema
 	}
 	if d.tables[name] == nil {
-		capture := &connectors.Capture{Log: d.Location(), Copying: func(connectors.Position) bool { return false }}
+		capture := &connectors.Capture{Log: d.Location()}
 		d.tables[name] = &source{name: d.name + "." + name.String()}
 		d.tables[name].original.Capture = capture
 	}

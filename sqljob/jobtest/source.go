@@ -80,6 +80,8 @@ func (s *source) Capabilities() connectors.SourceCapabilities {
 	if s.original.Capture != nil {
 		c.Capture = new(*s.original.Capture)
 		c.Capture.Refresh = nil
+		// A test takes no snapshot, but the real connector would see one in the position of an empty table.
+		c.Capture.Copying = func(connectors.Position) bool { return false }
 	}
 	return c
 }
