@@ -139,7 +139,7 @@ func TestFirehose(t *testing.T) {
 	i.want(i.post(oneOrder, headers...), "400"+reply)
 	answer := i.post(body, headers...)
 	if rows := i.read(3); len(rows) != 3 || len(i.bad) != 2 {
-		t.Errorf("rows %q and dead letters %q, want 3 and 2", rows, i.bad)
+		t.Errorf("rows %+v and dead letters %+v, want 3 and 2", rows, i.bad)
 	}
 	i.commit()
 	i.want(answer, "200"+reply)
