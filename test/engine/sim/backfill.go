@@ -61,7 +61,7 @@ func (g *group) passChange(r row) {
 // replaySome replays the stored rows of the next hashes.
 func (g *group) replaySome() {
 	b := g.backfill
-	if len(b.left) == 0 || g.hold || !g.flush(1) {
+	if len(b.left) == 0 || g.hold || g.j.stallsBuilds() || !g.flush(1) {
 		return
 	}
 	lo := b.left[0].Lo

@@ -57,6 +57,13 @@ func (j *job) requestSync() {
 	c.act()
 }
 
+// stallsBuilds reports whether backfills must pause. Those of the model would otherwise end before any
+// sync does, so they wait until the leader has answered one beside a build.
+func (j *job) stallsBuilds() bool {
+	isAwaited := func(c *coordinator) bool { return len(c.syncs) > 0 && !c.over() && c.manifest.Term == j.current.Term }
+	return j.stats["syncs beside a build"] == 0 && slices.ContainsFunc(j.coords, isAwaited)
+}
+
 // answerSyncs checks the manifest with which the Driver would answer each sync that is done.
 func (c *coordinator) answerSyncs() {
 	c.syncs = slices.DeleteFunc(c.syncs, func(r *syncRequest) bool {
