@@ -22,6 +22,7 @@ type answerStore struct {
 	host    *host
 	journal *udf.Journal
 	exists  bool // the object has been found, even if it was of no use
+	misses  int  // as loaded; see savedAnswers
 }
 
 // savedAnswers is stored as a gob, after its SHA-256.
@@ -29,7 +30,12 @@ type savedAnswers struct {
 	Run     string
 	Epoch   uint64
 	Entries []udf.Entry
+	Misses  int // consecutive invocations that have reused less than a quarter of the entries
 }
+
+// maxMisses is the value of savedAnswers.Misses at which an invocation fails. A single miss proves
+// nothing, because each replay may begin with the rows of another lane.
+const maxMisses = 5
 
 func newAnswerStore(h *host, journal *udf.Journal) *answerStore {
 	s := &answerStore{host: h, journal: journal}
@@ -56,6 +62,7 @@ func (s *answerStore) load(ctx context.Context, run string, epoch uint64) ([]udf
 	if saved.Run != run || saved.Epoch != epoch {
 		return nil, nil
 	}
+	s.misses = saved.Misses
 	return saved.Entries, nil
 }
 
@@ -84,6 +91,9 @@ func (s *answerStore) finish(ctx context.Context, outcome Outcome, runErr error)
 	s.journal.Commit(outcome.Manifest.GetEpoch()) // the lanes may have stopped before they learned of it
 	status, timedOut := s.journal.Status(), errors.Is(runErr, ErrDeadline)
 	saved := savedAnswers{Run: status.Run, Epoch: status.Epoch}
+	if !status.Committed && 4*status.Reused < status.Loaded {
+		saved.Misses = s.misses + 1
+	}
 	// Any other error may be due to an answer, and would then recur after the service has been repaired.
 	if timedOut || base.KindOf(runErr) == base.Retry {
 		saved.Entries = s.journal.Entries()
@@ -97,7 +107,7 @@ func (s *answerStore) finish(ctx context.Context, outcome Outcome, runErr error)
 	if !timedOut || stoppedCleanly || status.Interrupted == "" {
 		return runErr
 	}
-	if why := whyStuck(status, err); why != "" {
+	if why := whyStuck(status, saved.Misses, err); why != "" {
 		return base.WithKind(base.Retry, fmt.Errorf("function %s: the calls of one checkpoint take longer than an "+
 			"invocation, and %s; raise the invocation's timeout or the function's concurrency, or run the job once "+
 			"with --until-idle on your own machine, with the same bucket", status.Interrupted, why))
@@ -112,7 +122,7 @@ func (s *answerStore) finish(ctx context.Context, outcome Outcome, runErr error)
 }
 
 // whyStuck says why the next invocation will get no further than this one, or returns "".
-func whyStuck(s udf.JournalStatus, saveErr error) string {
+func whyStuck(s udf.JournalStatus, misses int, saveErr error) string {
 	switch {
 	case s.Committed:
 		return ""
@@ -122,8 +132,7 @@ func whyStuck(s udf.JournalStatus, saveErr error) string {
 		return fmt.Sprintf("their answers exceed the %d MiB that can be saved", udf.MaxJournalBytes>>20)
 	case s.Added == 0:
 		return "no call has completed"
-	// A replay may reach its rows in another order, so a few invocations with little reuse prove nothing.
-	case s.Loaded >= 3*s.Added && 4*s.Reused < s.Loaded:
+	case misses >= maxMisses:
 		return fmt.Sprintf("only %d of %d saved answers were of use, so the arguments seem to keep changing",
 			s.Reused, s.Loaded)
 	}
