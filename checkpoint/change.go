@@ -3,8 +3,6 @@ package checkpoint
 import (
 	"slices"
 
-	"google.golang.org/protobuf/proto"
-
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 )
 
@@ -33,14 +31,14 @@ type Change struct {
 // Changed returns the manifest that gives a job a new plan. It starts a new term and restarts
 // every group. The caller must complete it with RecordResults.
 func Changed(old *pb.Manifest, c Change) *pb.Manifest {
-	manifest := proto.CloneOf(old)
+	manifest := shallow(old)
 	manifest.Term++
 	manifest.Nonce, manifest.Cloned = "", false
 	manifest.Plan, manifest.Fingerprint = c.Plan, c.Fingerprint
 	manifest.Sources, manifest.Stages, manifest.Tables, manifest.Operators, manifest.Outputs =
 		c.Sources, c.Stages, c.Tables, c.Operators, c.Outputs
 	manifest.Suspended, manifest.Destinations, manifest.Build = c.Suspended, c.Destinations, c.Build
-	manifest = proto.CloneOf(manifest) // objects are renumbered below
+	manifest = cloneSharingPlan(manifest) // objects are renumbered below
 	forgetOperators(manifest.History)
 	endResults(old, manifest, c.Kept)
 	carryRows(manifest, c)

@@ -37,6 +37,15 @@ func Bare(manifest *pb.Manifest) *pb.Manifest {
 	return bare
 }
 
+// cloneSharingPlan is a deep copy, apart from the encoded plan, which is large and immutable.
+func cloneSharingPlan(manifest *pb.Manifest) *pb.Manifest {
+	rest := shallow(manifest)
+	rest.Plan = nil
+	clone := proto.CloneOf(rest)
+	clone.Plan = manifest.Plan
+	return clone
+}
+
 // followsFromPlan reports whether the definition stores a record. A mirror may have thousands of
 // tables, so a commit writes only the records of those that have had an error.
 func followsFromPlan(r *pb.Result) bool { return r.Mirror != "" && r.Failures == 0 }

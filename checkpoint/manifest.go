@@ -31,6 +31,8 @@ const (
 	// minCompressedWell is the size of a body that is worth the slower compression. It is then mostly the
 	// positions of many splits or tables, which are text.
 	minCompressedWell = 256 << 10
+	// expectedRatio is a high estimate of how well such a body compresses.
+	expectedRatio = 8
 	// maxCompressed bounds the size of a body that is compressed, and so what a reader allocates.
 	maxCompressed = 64 << 20
 )
@@ -109,7 +111,8 @@ func decompress(body []byte) ([]byte, error) {
 		// The options are valid, so this cannot fail.
 		zip, _ := zstd.NewReader(nil, zstd.WithDecoderConcurrency(1), zstd.WithDecoderMaxMemory(maxCompressed))
 		defer zip.Close()
-		return zip.DecodeAll(body[1:], nil)
+		// Without spare capacity, the decoder would copy its whole output for each frame.
+		return zip.DecodeAll(body[1:], make([]byte, 0, min(expectedRatio*len(body), maxCompressed)))
 	}
 	if len(body) == 0 || body[0] != compressed {
 		return body, nil

@@ -62,7 +62,7 @@ func FreshManifest(old *pb.Manifest, s Start) *pb.Manifest {
 // TakeOver returns a new coordinator's first manifest. Its term and generation fence off all
 // processes that ran the job before.
 func TakeOver(old *pb.Manifest) *pb.Manifest {
-	manifest := proto.CloneOf(old)
+	manifest := cloneSharingPlan(old)
 	manifest.Term++
 	manifest.Generation++
 	nextLayout(manifest)
