@@ -49,8 +49,12 @@ func (p *Plan) Digest() string {
 // SameOptions reports whether two nodes have the same kind and options, ignoring their names and
 // inputs.
 func SameOptions(a, b *Node) bool {
-	options := func(n *Node) []byte { return NewNode(Named{Spec: n}).options() }
-	return bytes.Equal(options(a), options(b))
+	a, b = NewNode(Named{Spec: a}), NewNode(Named{Spec: b})
+	// Projections are most of a plan, and an unchanged statement shares them with the stored plan.
+	if len(a.Project) > 0 && len(a.Project) == len(b.Project) && &a.Project[0] == &b.Project[0] {
+		a.Project, b.Project = nil, nil
+	}
+	return bytes.Equal(a.options(), b.options())
 }
 
 // options returns the node as JSON. It omits the columns and traits of the output, and the columns and version

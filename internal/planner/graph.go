@@ -39,7 +39,8 @@ type Node struct {
 
 	Watermarks plan.Watermarks // of a source
 
-	hasOneKey bool // it is a KeyBy whose key is a constant
+	hasOneKey bool               // it is a KeyBy whose key is a constant
+	features  *operator.Features // that it supports; nil until a rule asks
 }
 
 // AppliedRule records an optimization for Graph.Describe.
@@ -58,9 +59,14 @@ func (n *Node) hasLateOutput() bool {
 }
 
 func (n *Node) supports(f operator.Features) bool {
-	kind, _ := operators.KindOf(n.Spec) // binding has checked it
-	k, ok := kind.(operator.Optimizable)
-	return ok && k.Features(&n.Node).Has(f)
+	if n.features == nil {
+		n.features = new(operator.Features)
+		kind, _ := operators.KindOf(n.Spec) // binding has checked it
+		if k, ok := kind.(operator.Optimizable); ok {
+			*n.features = k.Features(&n.Node)
+		}
+	}
+	return n.features.Has(f)
 }
 
 // enable turns a feature on and returns effect, or returns "" if the operator does not support it.

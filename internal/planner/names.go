@@ -181,10 +181,29 @@ func (s scope) resolveExprs(exprs []*plan.Expr) error {
 	return errors.Join(bad...)
 }
 
+// areExact reports whether resolving the names of some expressions would not change them.
+func areExact(exprs []plan.Expr, in *arrow.Schema) bool {
+	for i := range exprs {
+		e := &exprs[i]
+		isPlain := e.Path == nil && !e.KeepName && !e.IsTime && !e.KeepsTime
+		isExact := e.Op != plan.OpCol || (isPlain && in.HasField(e.Column))
+		if !isExact || e.Func == "->>" || !areExact(e.Args, in) {
+			return false
+		}
+	}
+	return true
+}
+
 // resolveNames replaces the spec of n with a copy whose names are exact. Keys, sort keys and the
 // arguments of aggregates must be columns, so it returns the arguments that have yet to be
 // computed.
 func resolveNames(n *Node) (missing []plan.Expr, err error) {
+	// The projections of SQL are exact, and too large to be copied at each start.
+	if n.Spec.Kind == plan.KindProject && areExact(n.Spec.Project, n.In[0].Columns) &&
+		!slices.ContainsFunc(n.Spec.Project, plan.Expr.CallsExternal) {
+		n.Spec = new(*n.Spec)
+		return nil, nil
+	}
 	spec, refs := n.Spec.Editable()
 	if err := checkLifted(refs.Exprs); err != nil {
 		return nil, err

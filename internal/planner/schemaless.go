@@ -17,6 +17,8 @@ func accessOf(e plan.Expr) kernel.Access {
 		return kernel.WholeValue
 	case e.Op == plan.OpCast && (e.Type == types.ArrowName(types.JSON) || e.Type == types.ArrowName(types.JSONText)):
 		return kernel.Copy
+	case e.Op != plan.OpCall:
+		return kernel.WholeValue
 	}
 	return kernel.TraitsOf(e.Func).Access
 }
@@ -28,7 +30,7 @@ func accessOf(e plan.Expr) kernel.Access {
 // the lowercase name of any operand to the members that are looked up in it, and each of these to
 // whether it is read in no other way. The member "" stands for members that the plan does not name.
 func Schemaless(p *plan.Plan) (names []string, members map[string]map[string]bool) {
-	u := jsonUses{origins: map[string][]string{}, members: map[string]map[string]bool{}}
+	u := jsonUses{typed: map[string]bool{}, origins: map[string][]string{}, members: map[string]map[string]bool{}}
 	for _, n := range p.Nodes {
 		if n.Notes.ChosenKey { // any type will do
 			continue
@@ -55,7 +57,7 @@ func Schemaless(p *plan.Plan) (names []string, members map[string]map[string]boo
 			}
 		}
 	}
-	typed := func(name string) bool { return slices.Contains(u.typed, strings.ToLower(name)) }
+	typed := func(name string) bool { return u.typed[strings.ToLower(name)] }
 	for _, of := range u.members {
 		for name := range of {
 			of[name] = name == "" || !typed(name)
@@ -66,9 +68,10 @@ func Schemaless(p *plan.Plan) (names []string, members map[string]map[string]boo
 
 // jsonUses collects the results of Schemaless.
 type jsonUses struct {
-	untyped, typed []string
-	origins        map[string][]string // earlier names of renamed or unnested values
-	members        map[string]map[string]bool
+	untyped []string
+	typed   map[string]bool
+	origins map[string][]string // earlier names of renamed or unnested values
+	members map[string]map[string]bool
 }
 
 // walk records the names in e. operand reports whether a JSON operator is applied to e.
@@ -81,11 +84,17 @@ func (u *jsonUses) walk(e plan.Expr, operand bool) {
 	if last := len(names) - 1; operand && names[last] != "" {
 		u.untyped, names = append(u.untyped, names[last]), names[:last]
 	}
-	u.typed = append(u.typed, names...)
-	looksUp := accessOf(e).LooksUp()
+	for _, name := range names {
+		u.typed[name] = true
+	}
+	if len(e.Args) == 0 {
+		return
+	}
+	access, scans := accessOf(e), kernel.TraitsOf(e.Func).Scans
+	looksUp := access.LooksUp()
 	for i, arg := range e.Args {
-		u.walk(arg, i == 0 && (looksUp || accessOf(e) == kernel.Copy))
-		if i < kernel.TraitsOf(e.Func).Scans {
+		u.walk(arg, i == 0 && (looksUp || access == kernel.Copy))
+		if i < scans {
 			u.addMember(lastName(arg), "")
 		}
 	}

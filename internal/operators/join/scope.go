@@ -270,7 +270,6 @@ func outputField(e plan.Expr, schema *arrow.Schema) (arrow.Field, error) {
 
 // read returns the distinct columns that resolved expressions read.
 func (p scope) read(exprs []plan.Expr) (*arrow.Schema, []pairColumn) {
-	all := p.schema()
 	var fields []arrow.Field
 	var columns []pairColumn
 	seen := map[string]bool{}
@@ -280,10 +279,20 @@ func (p scope) read(exprs []plan.Expr) (*arrow.Schema, []pairColumn) {
 				continue
 			}
 			seen[name] = true
-			of, _ := all.FieldsByName(name)
 			c, _ := p.find(name) // resolved before
-			fields, columns = append(fields, of[0]), append(columns, c)
+			fields, columns = append(fields, p.field(c)), append(columns, c)
 		}
 	}
 	return arrow.NewSchema(fields, nil), columns
+}
+
+// field returns one field of p.schema().
+func (p scope) field(c pairColumn) arrow.Field {
+	if c.side == windowBound {
+		return arrow.Field{Name: c.name, Type: types.TimestampTZ}
+	}
+	columns := p.in[c.side].Columns
+	f := columns.Field(columns.FieldIndices(c.name)[0])
+	f.Name, f.Nullable = p.qualified(c), f.Nullable || p.optional[c.side]
+	return f
 }
