@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
+	"reflect"
 	"regexp"
 	"slices"
 
@@ -187,7 +188,11 @@ func (m *merger) bind(p *merged) (err error) {
 	}
 	p.schemas = schemas
 	m.updateStatements(&header, p)
-	if p.bound, err = planner.Open(&header, schemas, m.facts.DisabledRules...); err != nil {
+	if m.isNextPlan(p) {
+		header.Nodes = m.next.Nodes
+		p.bound = new(*m.bound)
+		p.bound.Plan = &header
+	} else if p.bound, err = planner.Open(&header, schemas, m.facts.DisabledRules...); err != nil {
 		return err
 	}
 	for _, n := range p.bound.Plan.Nodes {
@@ -206,6 +211,25 @@ func (m *merger) bind(p *merged) (err error) {
 	tables, err := p.bound.Tables()
 	p.graph = newGraph(p.bound.Plan, tables)
 	return err
+}
+
+// isNextPlan reports whether the merge has arrived at exactly the nodes of the next plan, which are
+// bound already. That is usual if an edit only adds or removes views.
+func (m *merger) isNextPlan(p *merged) bool {
+	return slices.EqualFunc(p.nodes, m.next.Nodes, func(x *placed, n *plan.Node) bool {
+		if x.next != n || !slices.Equal(x.node.Inputs, n.Inputs) {
+			return false
+		}
+		if n.Normalize != nil && x.stored != nil {
+			layout, added := layoutOf(x.stored, n.Columns)
+			if added != nil || n.Normalize.Stored != nil || !isDefaultLayout(layout, n.Columns) {
+				return false
+			}
+		}
+		a, b := plan.NewNode(x.node), plan.NewNode(n)
+		a.Impl, b.Impl = nil, nil // it comes from n, and functions are never deeply equal
+		return reflect.DeepEqual(a, b)
+	})
 }
 
 // updateStatements adjusts the parts of a plan that describe its script, and that name nodes of the next plan.

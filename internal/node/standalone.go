@@ -102,13 +102,9 @@ func (p localPair) runPlan(ctx context.Context) (Outcome, error) {
 }
 
 func (p localPair) runTerm(ctx context.Context, start startup.Start) (Outcome, error) {
-	graph, err := p.leader.host.Job.Open(start.Manifest)
-	if err != nil {
-		return Outcome{}, err
-	}
 	config := p.worker
 	config.Name, config.Hold = "local", p.leader.Flags.Drain
-	w := p.executor.newWorker(config, graph)
+	w := p.executor.newWorker(config, start.Graph)
 	t := p.leader.newTerm(start, nil)
 	t.ended = w.NotifyReaders
 	if p.leader.Flags.Drain {

@@ -60,7 +60,7 @@ func resolve(ctx context.Context, env *Env, intent Intent, facts *Facts) error {
 		req.Stored = edit.StoredTables(d.old, d.was)
 	}
 	p, unbound, err := d.compile(env, intent, outline, req)
-	if err == nil { // the use of JSON operators decides which types are inferred
+	if err == nil && d.hasAsked { // the use of JSON operators decides which types are inferred
 		if d.req.Schemaless, d.req.JSONMembers = planner.Schemaless(p); len(d.req.Schemaless)+len(d.req.JSONMembers) > 0 {
 			p, unbound, err = d.compile(env, intent, outline, req)
 		}
@@ -148,6 +148,8 @@ type describer struct {
 
 	bytes map[string]int64 // as in planner.Start.SourceBytes
 
+	hasAsked bool // a connector has described its columns
+
 	failed  *plan.Node // the first input that could not be described
 	failure error
 }
@@ -157,6 +159,7 @@ func (d *describer) describe(n *plan.Node) (schema *arrow.Schema, err error) {
 		return nil, d.failure
 	}
 	req := d.req
+	d.hasAsked = d.hasAsked || n.Source == nil || !n.Source.Constant
 	if n.Lookup != nil {
 		if schema, _, err = n.Impl.(connectors.Table).Describe(d.ctx, req); err == nil {
 			return schema, nil
