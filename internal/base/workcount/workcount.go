@@ -13,6 +13,12 @@ var MergedRows Counter
 // DecodedPlans counts the plans that are decoded from manifests.
 var DecodedPlans Counter
 
+// BoundStatements counts how often the text of a job's SQL statement is bound.
+var BoundStatements Counter
+
+// OpenedLanes counts the keyed lanes that open their operators.
+var OpenedLanes Counter
+
 // Counter is a sum that is only kept during a measurement.
 type Counter struct{ sum atomic.Pointer[atomic.Int64] }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/base/workcount"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/internal/operators/stateless"
 	"github.com/sabot-stream/sabot/internal/plan"
@@ -46,6 +47,10 @@ func New(ctx context.Context, opt Options, manifest *pb.Manifest, group uint32) 
 		closed:    checkpoint.ClosedTimes(manifest),
 		allSplits: !checkpoint.Distributed(manifest),
 		stages:    make([]*stageLanes, len(opt.Graph.Stages)),
+		reported:  map[string]bool{},
+	}
+	for _, o := range manifest.Operators {
+		b.reported[o.Name] = true
 	}
 	// Plan all stages first, because each lane needs the inboxes downstream.
 	cfg := exchange.Config{
@@ -97,7 +102,7 @@ func New(ctx context.Context, opt Options, manifest *pb.Manifest, group uint32) 
 	return s, nil
 }
 
-// builder creates the lanes of a group from a manifest.
+// builder creates the lanes of a group from a manifest. It is immutable once they have started.
 type builder struct {
 	opt       Options
 	set       *Set
@@ -110,6 +115,7 @@ type builder struct {
 	pacer     *callPacer              // nil if the job calls no external function
 	peers     map[string]*sourcePeers // by source
 	closed    map[string]*base.Time   // by operator; see operator.Lane.Closed
+	reported  map[string]bool         // the operators that the manifest lists
 }
 
 // latest implements operator.Lane.Latest. It takes the minimum over the sources, because an
@@ -285,6 +291,7 @@ func (b *builder) lane(ctx context.Context, st *planner.Stage, i int) error {
 		scope:     scope{stage: st.ID, meter: newMeter(b.opt.Clock, base.NoTime)},
 		index:     i,
 		watermark: base.NoTime,
+		dormant:   new(atomic.Bool),
 		dirty:     new(atomic.Bool),
 		held:      &b.set.backpressure.held,
 		spiller:   b.spiller(ctx),
@@ -317,6 +324,9 @@ func (b *builder) lane(ctx context.Context, st *planner.Stage, i int) error {
 		l.summary = l.summaryAtBarrier
 		l.sourceEdges = map[int][]sourceEdge{}
 		b.set.sources = append(b.set.sources, l)
+		if err := b.connect(st, &l.lane); err != nil {
+			return err
+		}
 		heads, err := b.wire(ctx, st, &l.lane)
 		if err != nil {
 			return err
@@ -355,6 +365,21 @@ func (b *builder) lane(ctx context.Context, st *planner.Stage, i int) error {
 		return err
 	}
 	l.keyDecoder, l.dead.keys = dec, l.keyValues
+	if err := b.connect(st, &l.lane); err != nil {
+		return err
+	}
+	l.open = func() error { return b.openOperators(ctx, st, l) }
+	if !b.mayBeDormant(st, l) {
+		return l.open()
+	}
+	l.dormant.Store(true)
+	l.idle.Store(true)
+	return nil
+}
+
+// openOperators completes a keyed lane. Dormant lanes call it concurrently.
+func (b *builder) openOperators(ctx context.Context, st *planner.Stage, l *keyedLane) error {
+	workcount.OpenedLanes.Add(1)
 	heads, err := b.wire(ctx, st, &l.lane)
 	if err != nil {
 		return err

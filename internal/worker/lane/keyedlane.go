@@ -17,6 +17,7 @@ import (
 type keyedLane struct {
 	lane
 	inbox        *exchange.Inbox
+	open         func() error // opens the operators
 	gatherer     *gatherer
 	entry        [][]target // by input of the stage: the targets of its rows
 	clock        clock.Clock
@@ -35,6 +36,7 @@ type keyedLane struct {
 
 	rowsAhead   int           // since the last barrier; see maxRowsAhead
 	copying     *part         // the lane's part of the last snapshot, until all its state is copied
+	mayBuffer   bool          // the snapshotter waits until the lane is prepared for a barrier
 	prepares    int           // early flush steps taken for the next barrier
 	preparedFor atomic.Uint64 // the last barrier for which the snapshotter counts the lane as prepared
 	// idle is set at a barrier, and cleared by the next input. See skip.
@@ -45,7 +47,7 @@ type keyedLane struct {
 // run processes events until the context ends, which the failure of any lane causes.
 func (l *keyedLane) run(ctx context.Context) (err error) {
 	defer l.recovered(&err)
-	defer l.gatherer.drop()
+	defer func() { l.gatherer.drop() }()
 	if err := l.announce(); err != nil {
 		return err
 	}
@@ -94,8 +96,8 @@ func (l *keyedLane) run(ctx context.Context) (err error) {
 // announce propagates the committed watermarks through the lane. Operators with several inputs and
 // downstream stages need them, and an input that has ended will not send its watermark again.
 func (l *keyedLane) announce() error {
-	for input, w := range l.watermarks {
-		if err := advanceAll(l.entry[input], w); err != nil {
+	for input, targets := range l.entry {
+		if err := advanceAll(targets, l.watermarks[input]); err != nil {
 			return err
 		}
 	}
@@ -132,6 +134,9 @@ func (l *keyedLane) take(ev exchange.Event) error {
 	}
 	if ev.Batch != nil || ev.Truncate != nil || (ev.Advanced && ev.Watermark > l.watermarks[ev.Input]) {
 		l.idle.Store(false)
+		if err := l.activate(); err != nil {
+			return err
+		}
 	}
 	if ev.Truncate != nil {
 		return l.truncate(ev.Input, ev.Truncate.At)
@@ -234,13 +239,11 @@ func (l *keyedLane) prepare() (more bool, err error) {
 	if barrier <= l.passed {
 		return false, nil
 	}
-	holds := false
 	for _, n := range l.nodes {
 		f, ok := n.op.(operator.Flusher)
 		if !ok {
 			continue
 		}
-		holds = true
 		some, err := n.flushSome(f)
 		if some && err == nil {
 			some, err = n.flushSome(f) // flush faster than one input batch can refill
@@ -250,7 +253,7 @@ func (l *keyedLane) prepare() (more bool, err error) {
 		}
 		more = more || some
 	}
-	if !holds || l.prepares >= maxPrepares {
+	if !l.mayBuffer || l.prepares >= maxPrepares {
 		return false, nil
 	}
 	l.prepares++

@@ -39,7 +39,9 @@ func (s *barrierLog) Barrier(n exchange.Snapshot, _ bool) error {
 func newBufferingLane(op *flushCounter, sender *barrierLog) *keyedLane {
 	held := &backlog{limit: 1 << 20}
 	l := &keyedLane{
+		mayBuffer: true,
 		lane: lane{
+			dormant:    new(atomic.Bool),
 			scope:      scope{stage: 1, meter: newMeter(clock.Real(), base.NoTime), dead: &deadLetters{held: held}},
 			sinks:      []*sinkNode{{slot: OutputSlot{Sink: "out"}, held: held}},
 			viewLogs:   []*viewLog{{table: "view", held: held}},

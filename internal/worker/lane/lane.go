@@ -7,6 +7,7 @@ import (
 
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
+	"github.com/sabot-stream/sabot/internal/planner"
 	"github.com/sabot-stream/sabot/internal/rows/rowkey"
 	"github.com/sabot-stream/sabot/internal/worker/exchange"
 	"github.com/sabot-stream/sabot/timers"
@@ -35,6 +36,11 @@ type lane struct {
 	watermark base.Time        // watermark up to which the lane has processed its input
 	ended     bool             // whether all input has been processed
 	dirty     *atomic.Bool     // there is more to commit than rows, such as a watermark
+
+	// dormant is set until a keyed lane has opened its operators. Other goroutines may then read
+	// times and states.
+	dormant  *atomic.Bool
+	shuffles map[*planner.Node]target
 
 	heldInputs map[*node]*heldInput // of the joins with the current rows of a table
 

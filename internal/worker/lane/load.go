@@ -113,7 +113,7 @@ func (l *Loads) lane(of *lane, now time.Time) *pb.LaneLoad {
 	x := &pb.LaneLoad{Stage: uint32(of.stage), Lane: uint32(of.index)}
 	if d := now.Sub(l.meters[of.meter].at).Nanoseconds(); d > 0 {
 		x.RowsPerSecond = float64(of.meter.rows.Load()-l.meters[of.meter].rows) / time.Duration(d).Seconds()
-		for _, o := range of.times {
+		for _, o := range of.operatorTimes() {
 			spent := max(l.times[o.nanos], of.meter.timeOf(o.nanos, now))
 			x.Operators = append(x.Operators, &pb.OperatorLoad{Name: o.name,
 				Busy: min(1, float64(spent-l.times[o.nanos])/float64(d))})

@@ -87,7 +87,7 @@ func (w *Watchdog) Check(isAligning bool) error {
 	if w.before == nil {
 		w.before = map[*atomic.Int64]int64{}
 		for _, l := range w.set.lanes {
-			for _, o := range l.times {
+			for _, o := range l.operatorTimes() {
 				w.before[o.nanos] = l.meter.timeOf(o.nanos, l.meter.clock.Now())
 			}
 		}
@@ -107,7 +107,7 @@ func (w *Watchdog) Check(isAligning bool) error {
 
 // clientTime returns how long the operators of client views have run in a lane since w.before.
 func (w *Watchdog) clientTime(l *lane) (busiest string, longest, total time.Duration) {
-	for _, o := range l.times {
+	for _, o := range l.operatorTimes() {
 		if !w.set.forClients[o.name] {
 			continue
 		}

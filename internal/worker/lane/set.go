@@ -99,7 +99,7 @@ func (s *Set) Start(ctx context.Context, fail func(error)) {
 		if slices.ContainsFunc(l.tickers, (*node).stopsForSnapshots) {
 			s.snapshots.timed = true
 		}
-		if l.buffersChanges() {
+		if l.mayBuffer = l.dormant.Load() || l.buffersChanges(); l.mayBuffer {
 			s.snapshots.buffering = append(s.snapshots.buffering, l)
 		}
 	}
@@ -267,6 +267,9 @@ func (s *Set) Ended() bool { return s.progress.ended() }
 // TTLs returns the TTLs of a table, as the operators declare them.
 func (s *Set) TTLs(table string) []objstate.TTL {
 	for _, l := range s.keyed {
+		if l.dormant.Load() { // it has none
+			continue
+		}
 		for _, state := range l.states {
 			for _, spec := range state.Specs() {
 				if spec.Name == table {

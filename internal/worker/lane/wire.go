@@ -22,9 +22,23 @@ import (
 	"github.com/sabot-stream/sabot/timers"
 )
 
+// connect adds a lane to the set, and connects it to the stages downstream.
+func (b *builder) connect(st *planner.Stage, l *lane) (err error) {
+	b.set.lanes = append(b.set.lanes, l)
+	l.shuffles = map[*planner.Node]target{}
+	for _, n := range slices.Backward(st.Nodes) {
+		if !n.Shuffles() {
+			continue
+		}
+		if l.shuffles[n], err = b.shuffle(n, l); err != nil {
+			return fmt.Errorf("operator %q (%s): %w", n.Spec.Label(), n.Spec.At, err)
+		}
+	}
+	return nil
+}
+
 // wire builds a lane's operator chain and returns each plan node's targets by node id.
 func (b *builder) wire(ctx context.Context, st *planner.Stage, l *lane) (map[int][]target, error) {
-	b.set.lanes = append(b.set.lanes, l)
 	to := map[int][]target{} // by node id: the targets of its rows
 	// Build from the sinks backward, because a node needs its targets.
 	for _, n := range slices.Backward(st.Nodes) {
@@ -111,11 +125,7 @@ func (b *builder) target(ctx context.Context, n *planner.Node, l *lane, to map[i
 		}
 		return s, nil
 	case n.Shuffles():
-		t, err := b.shuffle(n, l)
-		if err != nil {
-			return fail(err)
-		}
-		return t, nil
+		return l.shuffles[n], nil
 	}
 	// Any other node is an operator. In a keyed stage, it gets its own store.
 	kind, err := operators.KindOf(spec)
