@@ -125,21 +125,27 @@ func (survey) Provide(wanted, _ *plan.Arrangement) *plan.Arrangement { return wa
 
 // surveyResults adds the results of the script to the demand. It skips a result that reads a view without
 // operators, which may depend on the decision that is being made. A later call adds that result.
-func (c *compiler) surveyResults() {
+// It also skips the unchanged results that share no table with the one that is being planned.
+func (c *compiler) surveyResults(planned *query) {
 	c.surveying = true
 	defer func() { c.surveying = false }()
 	for _, r := range slices.Concat(c.script.rebuildable, c.clients.toSurvey()) {
 		if _, known := c.demand[r]; known || !r.sharesJoins() {
 			continue
 		}
-		c.withinLimits(r, func() { c.surveyResult(r) })
+		c.withinLimits(r, func() { c.surveyResult(r, planned) })
 	}
 }
 
-func (c *compiler) surveyResult(r *relation) {
-	revision := c.Earlier.Revision + 1
-	if earlier := c.earlier[queryKey{name: r.name}]; earlier != nil {
+func (c *compiler) surveyResult(r *relation, planned *query) {
+	earlier, revision := c.earlier[queryKey{name: r.name}], c.Earlier.Revision+1
+	if earlier != nil {
 		revision = earlier.Revision
+	}
+	unchanged, err := catalog{compiler: c, revision: revision}.repeatLookups(r, earlier)
+	isShared := func(t *algebra.Table) bool { return t != nil && planned.tables[t.ID] != nil }
+	if err != nil || (unchanged != nil && !slices.ContainsFunc(unchanged.resolved, isShared)) {
+		return
 	}
 	q, err := c.bind(r, revision, nil)
 	if err != nil { // a mistake is reported when the result is built
@@ -160,7 +166,7 @@ type provider struct {
 // Announce implements algebra.Arrangements.
 func (p provider) Announce(wanted []*plan.Arrangement) {
 	p.demand.set(p.q.relation, wanted)
-	p.surveyResults()
+	p.surveyResults(p.q)
 }
 
 // Users implements algebra.Arrangements.

@@ -289,7 +289,7 @@ func (c *compiler) viewTable(r *relation) (*algebra.Table, error) {
 		storedAs[names[k]] = o.Name
 	}
 	t.StoredNames = storedAs
-	t.JSONCollations = v.binder.JSONCollations(v.bound)
+	t.JSONCollations = v.traits.JSONCollations
 	t.EventTime, t.TimeColumns = timeColumns(c.TypeOf(v.computed).EventTime, names, storedAs)
 	v.table, c.viewTables[t] = t, v
 	return t, nil
@@ -344,10 +344,18 @@ type mentionRecorder struct {
 
 // Relation implements binder.Catalog.
 func (m mentionRecorder) Relation(name []parser.Ident) (binder.Entry, error) {
+	last := name[len(name)-1]
+	return m.resolve(name, m.q.spells(last.Span, last.Name))
+}
+
+// resolve looks up a name. For isMentioned, see plan.BoundName.
+func (m mentionRecorder) resolve(name []parser.Ident, isMentioned bool) (binder.Entry, error) {
 	entry, err := m.catalog.Relation(name)
 	m.q.resolved = append(m.q.resolved, entry.Table)
-	last := name[len(name)-1]
-	if err != nil || !m.q.spells(last.Span, last.Name) {
+	m.q.noteLookup(name, isMentioned, entry.Table)
+	bypassesRecorder := entry.View != nil && entry.View.Catalog != nil
+	m.q.hasOtherInputs = m.q.hasOtherInputs || err != nil || bypassesRecorder
+	if err != nil || !isMentioned {
 		return entry, err
 	}
 	r, err := m.lookup(name)
@@ -358,7 +366,7 @@ func (m mentionRecorder) Relation(name []parser.Ident) (binder.Entry, error) {
 // File implements binder.Catalog.
 func (m mentionRecorder) File(file *parser.FileRef) (*algebra.Table, error) {
 	t, err := m.catalog.File(file)
-	m.q.resolved = append(m.q.resolved, t)
+	m.q.resolved, m.q.hasOtherInputs = append(m.q.resolved, t), true
 	if err == nil && m.q.spells(file.Span, "'") { // the URL itself may come from a parameter
 		m.q.mentions = append(m.q.mentions, mention{table: t})
 	}
@@ -451,13 +459,12 @@ func (c *compiler) originsOf(q *result) map[string]plan.ColumnOrigin {
 		indexed[a.Table] = provider{c, q.query}.sourceOf(a)
 	}
 	origins := map[string]plan.ColumnOrigin{}
-	for _, o := range q.bound.Outputs {
-		t, index := q.bound.Node.Origin(o.Column)
-		if t == nil {
+	for k, o := range q.origins {
+		if o.table == nil {
 			continue
 		}
-		if origin, ok := c.originOf(q, t, t.Schema.Field(index).Name, indexed); ok {
-			origins[o.Name] = origin
+		if origin, ok := c.originOf(q, o.table, o.table.Schema.Field(o.index).Name, indexed); ok {
+			origins[q.schema.Field(k).Name] = origin
 		}
 	}
 	return origins

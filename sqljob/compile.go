@@ -4,16 +4,11 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
-
-	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/connectors"
-	"github.com/sabot-stream/sabot/internal/parser"
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/planner"
 	"github.com/sabot-stream/sabot/internal/sql/algebra"
-	"github.com/sabot-stream/sabot/internal/sql/binder"
 	"github.com/sabot-stream/sabot/internal/sql/declared"
 	"github.com/sabot-stream/sabot/internal/sql/frontend"
 	"github.com/sabot-stream/sabot/internal/sql/lower"
@@ -32,6 +27,7 @@ type compiler struct {
 	sources     map[*algebra.Table]*tableSource // of the tables that have a connector
 	viewTables  map[*algebra.Table]*view        // of the tables that are materialized views
 	streams     map[*algebra.Table]*plan.Node   // of the tables that are streams of the Go program
+	digests     map[*algebra.Table]string       // see digestOfTable
 	views       map[*relation]*view
 	nodes       map[string]*plan.Node // the rows of sources, backfills, shared joins and recomputed views, by name
 	connectors  map[*plan.Node]plan.Connector
@@ -78,6 +74,7 @@ func compilerOf(s *Script, x *planner.Compilation) *compiler {
 		sources:     map[*algebra.Table]*tableSource{},
 		viewTables:  map[*algebra.Table]*view{},
 		streams:     map[*algebra.Table]*plan.Node{},
+		digests:     map[*algebra.Table]string{},
 		views:       map[*relation]*view{},
 		nodes:       map[string]*plan.Node{},
 		connectors:  map[*plan.Node]plan.Connector{},
@@ -117,95 +114,6 @@ func (c *compiler) complete() {
 			table.Nodes = append(table.Nodes, n.Name)
 		}
 	}
-}
-
-// bind binds a result in a revision. key is as in role.
-func (c *compiler) bind(r *relation, revision int, key []string) (*query, error) {
-	return catalog{compiler: c, revision: revision}.bindQuery(r, key)
-}
-
-// bindQuery is bind for the tables of a catalog.
-func (c catalog) bindQuery(r *relation, key []string) (q *query, err error) {
-	if slices.Contains(c.binding, r) {
-		return nil, fmt.Errorf("the view %q reads itself", r.name)
-	}
-	c.binding, c.inlined = append(c.binding, r), 0
-	defer func() { c.binding = c.binding[:len(c.binding)-1] }()
-	q = &query{relation: r, revision: c.revision, tables: map[string]*algebra.Table{}}
-	env := binder.Env{Catalog: mentionRecorder{c, q}, Zone: r.zone}
-	env.ClockStep = cmp.Or(r.options.Clock, r.defaults.Clock)
-	env.MaxDepth = cmp.Or(r.options.MaxDepth, r.defaults.MaxDepth)
-	b := binder.New(env, r.text)
-	q.binder = b
-	if r.client.IsFromClient() {
-		b.Check = c.clients.check
-	}
-	if r.view == nil {
-		q.bound, err = bindInserts(b, r)
-	} else if q.bound, err = b.Query(r.view.Query); err == nil {
-		q.bound, err = b.Rename(q.bound, r.view.Columns)
-	}
-	if err != nil {
-		return nil, err
-	}
-	var fields []arrow.Field
-	for _, o := range q.bound.Outputs {
-		if slices.ContainsFunc(fields, func(f arrow.Field) bool { return f.Name == o.Name }) {
-			return nil, fmt.Errorf("there are two columns %q: rename one with AS", o.Name)
-		}
-		fields = append(fields, b.Field(o))
-	}
-	q.schema, q.identity = arrow.NewSchema(fields, nil), b.Identify(q.bound.Node, q.bound.Columns())
-	q.identity.Rows = plan.Hash(q.identity.Rows, key)
-	if r.ttl() > 0 { // its length is left out, so that an edit of it keeps the state
-		q.identity.Rows = plan.Hash(q.identity.Rows, "state_ttl")
-	}
-	for _, n := range algebra.Scans(q.bound.Node) {
-		q.tables[n.Table.ID] = n.Table
-	}
-	if r.isFinal && c.readsTime(q) {
-		q.identity.Rows = plan.Hash(q.identity.Rows, declared.EmitFinal)
-	}
-	// The optimizer may add this table to any plan.
-	unit := algebra.Unit().Table
-	q.tables[unit.ID] = unit
-	return q, nil
-}
-
-// bindInserts returns the union of all INSERT statements of a table.
-func bindInserts(b *binder.Binder, r *relation) (all binder.Relation, err error) {
-	inserts := slices.Clone(r.inserts)
-	canonical := func(s *parser.Insert) string { return strings.ToLower(strings.Join(strings.Fields(s.In(r.text)), "")) }
-	slices.SortStableFunc(inserts, func(x, y *parser.Insert) int { return strings.Compare(canonical(x), canonical(y)) })
-	for i, insert := range inserts {
-		if i > 0 && r.table.Columns == nil {
-			return all, fmt.Errorf("the table %q has several INSERT statements, so it needs a list of columns", r.name)
-		}
-		next, err := r.table.BindInsert(b, r.text, insert)
-		if err != nil {
-			return next, err
-		}
-		if !r.mayStartOver { // otherwise the table has a key, and its rows have no order
-			next = sorted(next, insert.Query)
-		}
-		if len(inserts) == 1 {
-			return next, nil
-		}
-		var columns []plan.Expr
-		for c, o := range next.Outputs {
-			if i == 0 {
-				all.Outputs = append(all.Outputs, binder.Output{Name: o.Name, Column: b.New(o.Name, b.Type(o.Column))})
-			}
-			columns = append(columns, plan.Col(o.Column).As(all.Outputs[c].Column))
-		}
-		rows := next.Node.Project(columns...)
-		if i == 0 {
-			all.Node = rows
-		} else {
-			all.Node = algebra.Union(all.Node, rows)
-		}
-	}
-	return all, nil
 }
 
 // named returns the outputs of a result under the names that its query has now.
@@ -379,7 +287,7 @@ func (c *compiler) view(r *relation) (*view, error) {
 	c.describeQuery(plan.MaterializedRelation, q, v.stored.Name)
 	described := c.planRelation(plan.MaterializedRelation, q.name)
 	described.Origins = c.originsOf(q)
-	described.JSONCollations = q.binder.JSONCollations(q.bound)
+	described.JSONCollations = q.traits.JSONCollations
 	return v, nil
 }
 
@@ -486,16 +394,15 @@ func (c *compiler) readsOnlyChanges(q *result) bool {
 
 // starsOf returns plan.Relation.Stars. A * counts only if all columns of the table reach the result.
 func (c *compiler) starsOf(q *result) (stars map[string][]string) {
-	if q.binder == nil || !q.binder.HasStar { // a sink of late rows has no query of its own
+	if !q.traits.HasStar {
 		return nil
 	}
 	selected := map[*algebra.Table]map[int]bool{}
-	for _, o := range q.bound.Outputs {
-		t, index := q.bound.Node.Origin(o.Column)
-		if selected[t] == nil {
-			selected[t] = map[int]bool{}
+	for _, o := range q.origins {
+		if selected[o.table] == nil {
+			selected[o.table] = map[int]bool{}
 		}
-		selected[t][index] = true
+		selected[o.table][o.index] = true
 	}
 	for t, columns := range selected {
 		source := c.sources[t]

@@ -39,7 +39,7 @@ func (c *compiler) readsTime(q *query) bool {
 			return true
 		}
 	}
-	return algebra.Contains(q.bound.Node, algebra.TimeWindowOp)
+	return q.traits.HasTimeWindow
 }
 
 // needsFinalRows reports whether a result must compute a view again, without the rows of its open windows.
@@ -64,7 +64,7 @@ func (c *compiler) checkReplacedRows(q *result) error {
 			continue
 		}
 		// With a TTL of its own, an aggregation or a top-N also forgets keys, but it does not pass on the view's.
-		regroups := algebra.Contains(q.bound.Node, algebra.AggregateOp) || algebra.Contains(q.bound.Node, algebra.TopOp)
+		regroups := q.traits.HasAggregate || q.traits.HasTop
 		if s.LookedUp || (q.mayStartOver && (regroups || c.TypeOf(q.root).Forgets == "")) {
 			return fmt.Errorf("with state_ttl, the view %q forgets keys without retracting their rows, so this query would "+
 				"count a key twice if it returns: compute that when you read the view, or give the view state_ttl = 'off'", v.name)
@@ -115,9 +115,8 @@ func (c *compiler) causeOfChanges(q *result) string {
 			changing = append(changing, t.Name)
 		}
 	}
-	root := q.bound.Node
-	changesAnyway := algebra.Contains(root, algebra.AggregateOp) && !algebra.Contains(root, algebra.TimeWindowOp)
-	if !readsStream || changing == nil || !algebra.Contains(root, algebra.JoinOp) || changesAnyway {
+	changesAnyway := q.traits.HasAggregate && !q.traits.HasTimeWindow
+	if !readsStream || changing == nil || !q.traits.HasJoin || changesAnyway {
 		return q.cause
 	}
 	return fmt.Sprintf("to join each row once, with what %s has at that time, write JOIN %s FOR SYSTEM_TIME AS OF "+

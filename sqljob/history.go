@@ -43,6 +43,6 @@ func (c catalog) History(t *algebra.Table, kind plan.HistoryKind) (*algebra.Tabl
 // History implements binder.HistoryCatalog.
 func (m mentionRecorder) History(t *algebra.Table, kind plan.HistoryKind) (*algebra.Table, error) {
 	history, err := m.catalog.History(t, kind)
-	m.q.resolved = append(m.q.resolved, history)
+	m.q.resolved, m.q.hasOtherInputs = append(m.q.resolved, history), true
 	return history, err
 }

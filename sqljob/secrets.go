@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/sabot-stream/sabot/internal/parser"
+	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/sql/binder"
 )
 
@@ -20,6 +21,9 @@ type secrets struct {
 	inFunction map[*parser.CreateFunction]string
 	inDomain   map[*parser.UserType]string
 	inUse      bool // in any statement
+	// constants is a digest of the literals in the script's expressions. The stored text lacks the
+	// values of parameters.
+	constants string
 }
 
 func newSecrets() secrets {
@@ -41,10 +45,15 @@ func (s *secrets) find(src *source, statement parser.Statement) (name string) {
 	return name
 }
 
-// note is like find, and also records that the script uses a secret.
+// note is like find, and also records the constants of the script, and whether it uses a secret.
 func (s *secrets) note(src *source, statement parser.Statement) string {
 	name := s.find(src, statement)
 	s.inUse = s.inUse || name != ""
+	var literals []string
+	for _, l := range parser.NodesOf[*parser.Literal](withoutSettings(statement)) {
+		literals = append(literals, l.Text)
+	}
+	s.constants = plan.Hash(s.constants, literals)
 	return name
 }
 

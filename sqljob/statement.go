@@ -31,13 +31,21 @@ func keyOf(q *plan.Query) queryKey {
 type query struct {
 	*relation
 	revision int
-	binder   *binder.Binder
-	bound    binder.Relation
+	key      []string // as in role
 	identity algebra.Identity
 	schema   *arrow.Schema
+	origins  []origin // by column
+	traits   plan.QueryTraits
 	tables   map[string]*algebra.Table // by ID
 	mentions []mention
 	resolved []*algebra.Table // all tables that the binder has asked for; nil for a plain view
+
+	lookups        []lookup
+	hasOtherInputs bool // besides its lookups: a file, a history or a function of the script
+
+	// These fields are zero if the query comes from a plan.Binding. Its tables then lack the constants.
+	binder *binder.Binder
+	bound  binder.Relation
 }
 
 // result is the text of a statement with the plan.Query that computes it.
@@ -66,7 +74,11 @@ func (c *compiler) decide(r *relation, as role) (*result, error) {
 	earlier := c.earlier[queryKey{name: r.name}]
 	isRebuilt := r.isMaterialized() && slices.Contains(c.Rebuild, r.name)
 	if earlier != nil && !isRebuilt {
-		q, err := catalog{compiler: c, revision: earlier.Revision, follows: earlier.Follows}.bindQuery(r, as.key)
+		names := catalog{compiler: c, revision: earlier.Revision, follows: earlier.Follows}
+		if kept := names.keepUnchanged(r, earlier, as); kept != nil {
+			return c.record(kept), nil
+		}
+		q, err := names.bindQuery(r, as.key)
 		if err != nil && as.continues {
 			return nil, err
 		}
@@ -137,6 +149,9 @@ func (c *compiler) record(q *result) *result {
 		c.keepColumns(t)
 	}
 	q.TTL = q.ttl()
+	if q.binder != nil && !q.IsRecomputed {
+		q.Binding = c.bindingOf(q.query)
+	}
 	c.results = append(c.results, q)
 	return q
 }
@@ -149,9 +164,10 @@ func (c *compiler) keepColumns(t *algebra.Table) {
 }
 
 // match returns the output of an earlier query for each column of a statement, and the remaining
-// outputs. It returns nil unless the query computes all these columns, over the same rows.
+// outputs. It returns nil unless the query computes all these columns, over the same rows. A
+// statement that has not been bound has the same tables as before.
 func match(earlier *plan.Query, q *query) (published, dropped []plan.Output) {
-	if earlier.Rows != q.identity.Rows || !fits(earlier, q.tables) {
+	if earlier.Rows != q.identity.Rows || (q.binder != nil && !fits(earlier, q.tables)) {
 		return nil, nil
 	}
 	withID := map[string][]plan.Output{}

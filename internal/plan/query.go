@@ -30,6 +30,8 @@ type Query struct {
 	// TTL is its state_ttl, whose length Rows does not cover.
 	TTL time.Duration `json:"ttl,omitzero"`
 
+	Binding *Binding `json:"binding,omitzero"` // nil if each start binds its text
+
 	// Root is the node that has the columns of Outputs. It is empty if an edit has replaced some of
 	// the nodes by stored nodes, in which case each start lowers the statement again.
 	Root          string     `json:"root"`

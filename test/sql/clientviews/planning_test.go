@@ -16,6 +16,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/base/workcount"
 	"github.com/sabot-stream/sabot/internal/node"
 	"github.com/sabot-stream/sabot/internal/plan"
+	"github.com/sabot-stream/sabot/internal/testutil/runtest"
 	"github.com/sabot-stream/sabot/internal/worker"
 	"github.com/sabot-stream/sabot/run"
 )
@@ -39,6 +40,73 @@ func TestOnlyAnEditDecodesAPlan(t *testing.T) {
 	})
 	if decoded != 1 {
 		t.Errorf("an edit has decoded %d plans, want 1", decoded)
+	}
+}
+
+func TestAStatementBindsOnlyWhatItChanges(t *testing.T) {
+	c := startShop(t, takesViews+ownView).connect()
+	c.want("table shop.total", "60") // a run without progress would be planned anew
+	for _, step := range []struct {
+		statement string
+		binds     int64
+	}{
+		{"create materialized view shop.a as select who, sum(cents) s from orders group by 1", 1},
+		{"create materialized view shop.b as select *, array[s] l, to_jsonb(s) j from shop.a, (values (1.5)) v(n)", 1},
+		{"create materialized view shop.c as select page, count(*) from clicks group by 1", 1},
+		{"create materialized view shop.d as select x.page, y.count from shop.c x join shop.c y using (page)", 1},
+		{"create index on shop.b (who)", 0},
+		{"drop materialized view shop.d", 0},
+		// The view and its reader are each bound in their old and in their new revision.
+		{"create or replace materialized view shop.a as select who, max(cents) s from orders group by 1", 4},
+	} {
+		if binds := workcount.BoundStatements.Measure(func() { c.do(step.statement) }); binds != step.binds {
+			t.Errorf("%s has bound %d statements, want %d", step.statement, binds, step.binds)
+		}
+		runtest.CheckBindings(t, c.job(), c.store.Bucket)
+	}
+	c.want("select who, s from shop.b order by 1", "ann,30 bob,20")
+	if binds := workcount.BoundStatements.Measure(func() { c.restartWith(c.script) }); binds != 0 {
+		t.Errorf("the unchanged job has bound %d statements", binds)
+	}
+}
+
+// The stored text of the script is the same for all values.
+func TestAnotherValueOfAVariableRebindsItsStatements(t *testing.T) {
+	for kind, set := range map[string]func(*shop, string){
+		"parameter": func(s *shop, who string) { s.params = map[string]string{"CUSTOMER": who} },
+		"secret":    func(s *shop, who string) { s.Setenv("CUSTOMER", who) },
+	} {
+		t.Run(kind, func(t *testing.T) {
+			s := newShop(t, `create view own as select * from orders where who = '${CUSTOMER}';
+				create materialized view total as select sum(cents) from own;`)
+			c := s.connect()
+			c.do("reset max_staleness")
+			for who, cents := range map[string]string{"ann": "40", "bob": "20"} {
+				set(s, who)
+				s.mustRunOnce()
+				c.want("table shop.total", cents)
+			}
+		})
+	}
+}
+
+func TestALaneOpensAtItsFirstInput(t *testing.T) {
+	s := newShop(t, "create materialized view visits as select page, count(*) from clicks group by 1;")
+	s.mustRunOnce()
+	c := s.connect()
+	opened := workcount.OpenedLanes.Measure(func() {
+		s.start()
+		c.want("table shop.visits", "home,1")
+	})
+	if opened != 0 {
+		t.Errorf("%d lanes have opened without input", opened)
+	}
+	opened = workcount.OpenedLanes.Measure(func() {
+		s.write("clicks", `{"page": "home"}`)
+		c.want("table shop.visits", "home,2")
+	})
+	if opened != 1 {
+		t.Errorf("a row has opened %d lanes, want 1", opened)
 	}
 }
 

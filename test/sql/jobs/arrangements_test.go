@@ -20,6 +20,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/planner"
 	"github.com/sabot-stream/sabot/internal/sql/session"
 	"github.com/sabot-stream/sabot/internal/startup"
+	"github.com/sabot-stream/sabot/internal/testutil/runtest"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/mem"
@@ -320,6 +321,7 @@ func TestRandomSharedJoins(t *testing.T) {
 				}
 				w.play()
 				w.check()
+				runtest.CheckBindings(t, sqljob.Parse("shop.sql", w.script(), nil), w.bucket)
 				w.changeRandomly(r, 1+r.IntN(6))
 			}
 			t.Log(len(w.tables(plan.KindArrange)), "arrangements")
