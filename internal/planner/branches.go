@@ -6,12 +6,27 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/internal/operators"
+	"github.com/sabot-stream/sabot/internal/plan"
+	"github.com/sabot-stream/sabot/internal/plan/udf"
 )
 
-// Branch is a set of consumers of a source that accept or reject a record together, because they
+// The trunk of a source consists of the source and the stateless steps that several results share,
+// such as the computation of a table's event time. A lane can pass a row through these steps for
+// only some of the results:
+//
+//	trunk                          branches
+//	source ─> project ─> filter ─┬─> project ─> key-by ─> aggregate ─> view
+//	                             └─> project ─> sink
+//
+// It cannot do so after a shuffle. SQL statements therefore share state only if they reject the
+// same records; see algebra.Table.RejectsRecords.
+
+// Branch is a set of consumers of a trunk that accept or reject a record together, because they
 // lead to the same result. Both sides of a self-join are one branch.
 type Branch struct {
 	Consumers []*Node
+	// Trunk has the source, and the steps through which its rows reach Consumers.
+	Trunk []*Node
 	// Results names the nodes of the first views and sinks downstream.
 	Results []string
 	// Holders names Results and the aggregations before them, from which an edit may build other
@@ -24,35 +39,18 @@ type Branch struct {
 	viewsOf map[*Node][]*Node
 }
 
-// Branches partitions the consumers of a source. It analyzes the whole graph.
+// Branches partitions the consumers of a source's trunk. It analyzes the whole graph.
 func (g *Graph) Branches(source *Node) (branches []*Branch) {
-	needs := g.usesOfConsumers(source)
-	viewsOf := map[*Node][]*Node{} // by the node whose rows they store
+	viewsOf := g.viewsByRows()
+	trunk := []*Node{source}
 	for _, n := range g.Nodes {
-		if n.Spec.View != nil {
-			rows := g.Nodes[g.Plan.RowsOfView(n.Spec).ID]
-			viewsOf[rows] = append(viewsOf[rows], n)
+		if !slices.ContainsFunc(n.Spec.Inputs, func(id int) bool { return slices.Contains(trunk, g.Nodes[id]) }) {
+			continue
 		}
-	}
-	for _, consumer := range source.Consumers {
-		b := &Branch{Consumers: []*Node{consumer}, Head: consumer, uses: uses{}, viewsOf: viewsOf}
-		b.walk(func(n *Node) bool {
-			if n.Spec.IsResult() {
-				b.Results = append(b.Results, n.Spec.Name)
-			}
-			if n.Spec.IsResult() || (operators.CanScan(n.Spec) && n.Spec.Delta == nil) {
-				b.Holders = append(b.Holders, n.Spec.Name)
-			}
-			return true
-		})
-		b.uses.addAll(needs[consumer])
-		// The reader of a view such as SELECT * may read the source, but must agree with the view.
-		for _, view := range viewsOf[source] {
-			for _, result := range b.Results {
-				if slices.Contains(g.Plan.ViewsReadBy(result), view.Spec.View.Name) {
-					b.uses.addAll(needs[g.Nodes[view.Spec.Inputs[0]]])
-				}
-			}
+		b := newBranch(n, viewsOf)
+		if n.isRowWise() && viewsOf[n] == nil && len(b.Results) > 1 {
+			trunk = append(trunk, n)
+			continue
 		}
 		var separate []*Branch
 		for _, other := range branches {
@@ -64,21 +62,78 @@ func (g *Graph) Branches(source *Node) (branches []*Branch) {
 		}
 		branches = append(separate, b)
 	}
+	live := liveColumns(g.Nodes, func(*Node) bool { return false }, nil)
+	for _, b := range branches {
+		b.trace(trunk, live)
+	}
 	return branches
 }
 
-// usesOfConsumers returns the columns and fields that each consumer needs from a source.
-func (g *Graph) usesOfConsumers(source *Node) map[*Node]uses {
-	needs := map[*Node]uses{}
-	for _, consumer := range source.Consumers {
-		needs[consumer] = uses{}
+// isRowWise reports whether n has no state, and emits the result of each row at once.
+func (n *Node) isRowWise() bool {
+	switch n.Spec.Kind {
+	case plan.KindFilter, plan.KindProject, plan.KindEventTime, plan.KindUnion, plan.KindTrim:
+		return true
 	}
-	liveColumns(g.Nodes, func(*Node) bool { return false }, func(n *Node, input int, needed uses) {
-		if n.Spec.Inputs[input] == source.Spec.ID {
-			needs[n].addAll(needed)
+	_, isFilter := n.Spec.Impl.(udf.FilterFunc) // Other Go functions pass no column on.
+	return isFilter
+}
+
+// viewsByRows returns the views by the node whose rows they store. All other consumers of that node
+// count as readers of the view.
+func (g *Graph) viewsByRows() map[*Node][]*Node {
+	isStatement := map[string]bool{}
+	for _, q := range g.Plan.Queries {
+		isStatement[q.Name] = true
+	}
+	views := map[*Node][]*Node{}
+	for _, n := range g.Nodes {
+		if n.Spec.View == nil {
+			continue
 		}
+		// In a Go program, a view is merely one of the consumers of a stream.
+		if rows := g.Nodes[g.Plan.RowsOfView(n.Spec).ID]; isStatement[n.Spec.View.Name] || !rows.isRowWise() {
+			views[rows] = append(views[rows], n)
+		}
+	}
+	return views
+}
+
+func newBranch(consumer *Node, viewsOf map[*Node][]*Node) *Branch {
+	b := &Branch{Consumers: []*Node{consumer}, Head: consumer, viewsOf: viewsOf}
+	b.walk(func(n *Node) bool {
+		if n.Spec.IsResult() {
+			b.Results = append(b.Results, n.Spec.Name)
+		}
+		if n.Spec.IsResult() || (operators.CanScan(n.Spec) && n.Spec.Delta == nil) {
+			b.Holders = append(b.Holders, n.Spec.Name)
+		}
+		return true
 	})
-	return needs
+	return b
+}
+
+// trace sets Trunk and uses. It repeats the liveness analysis of a trunk as if that had no other
+// branch. live is the result of liveColumns.
+func (b *Branch) trace(trunk []*Node, live []uses) {
+	own := map[int]uses{} // by node
+	addInputs := func(n *Node, live uses) {
+		for i, id := range n.Spec.Inputs {
+			needed := n.needs(i, live)
+			needed.addAll(own[id])
+			own[id] = needed
+		}
+	}
+	for _, n := range b.Consumers {
+		addInputs(n, live[n.Spec.ID])
+	}
+	for _, n := range slices.Backward(trunk) {
+		if needed, ok := own[n.Spec.ID]; ok {
+			b.Trunk = append(b.Trunk, n)
+			addInputs(n, needed)
+		}
+	}
+	b.uses = own[trunk[0].Spec.ID]
 }
 
 // IsCoveredBy reports whether every path from the source to Results has one of the named nodes. If
@@ -122,7 +177,6 @@ func (b *Branch) merge(other *Branch) {
 	b.Results = all
 	b.Holders = slices.Compact(slices.Sorted(slices.Values(slices.Concat(b.Holders, other.Holders))))
 	b.Consumers = append(b.Consumers, other.Consumers...)
-	b.uses.addAll(other.uses)
 }
 
 // ColumnsFor returns the columns and fields of a source that some of its branches need, including

@@ -162,11 +162,7 @@ func liveColumns(nodes []*Node, keepsAll func(*Node) bool, visit func(n *Node, i
 			}
 		}
 		for i, in := range n.Spec.Inputs {
-			needed := uses{}
-			needed.addInput(n, i, used[id])
-			if n.Out.Passes {
-				needed.addAll(used[id])
-			}
+			needed := n.needs(i, used[id])
 			if visit != nil {
 				visit(n, i, needed)
 			}
@@ -183,6 +179,16 @@ func liveColumns(nodes []*Node, keepsAll func(*Node) bool, visit func(n *Node, i
 		}
 	}
 	return used
+}
+
+// needs returns the columns of an input that n needs, given its live output columns.
+func (n *Node) needs(input int, live uses) uses {
+	needed := uses{}
+	needed.addInput(n, input, live)
+	if n.Out.Passes {
+		needed.addAll(live)
+	}
+	return needed
 }
 
 // recordUses sets Node.Uses.

@@ -26,8 +26,8 @@ import (
 //
 // This applies to append-only sources. A table that changes stores its bad values; see guard.
 
-// sourceEdge connects a source to one of its consumers.
-type sourceEdge struct {
+// edge connects a node to one of its consumers.
+type edge struct {
 	consumer *planner.Node
 	target   target
 }
@@ -35,7 +35,6 @@ type sourceEdge struct {
 // router passes the rows of a source to some of its branches.
 type router struct {
 	source    *planner.Node
-	edges     []sourceEdge
 	branches  func() []*planner.Branch // computed for the first bad value
 	isUniform func() bool              // each branch uses all columns of the source
 	// redecode returns a decoder for some columns of a split's bad records.
@@ -47,7 +46,6 @@ func (l *sourceLane) newRouter(ctx context.Context, g *planner.Graph, in *source
 	source := in.recorder.source
 	r := &router{
 		source:   source,
-		edges:    l.sourceEdges[source.Spec.ID],
 		branches: sync.OnceValue(func() []*planner.Branch { return g.Branches(source) }),
 		counts:   map[*planner.Node]counts{},
 		redecode: func(split connectors.SplitID, columns *arrow.Schema) (connectors.RedecodeFunc, error) {
@@ -60,6 +58,11 @@ func (l *sourceLane) newRouter(ctx context.Context, g *planner.Graph, in *source
 			return impl.Redecode(ctx, req)
 		},
 	}
+	for _, n := range source.Consumers {
+		if n.Shuffles() && len(source.Consumers) > 1 { // It counts no rows itself; see takeCounts.
+			r.count(n, counts{})
+		}
+	}
 	r.isUniform = sync.OnceValue(func() bool {
 		for _, b := range r.branches() {
 			if !slices.EqualFunc(source.ColumnsFor(b).Fields(), in.schema.Fields(), pack.SameField) {
@@ -71,16 +74,35 @@ func (l *sourceLane) newRouter(ctx context.Context, g *planner.Graph, in *source
 	return r
 }
 
-// targets returns the targets of some branches.
-func (r *router) targets(branches []*planner.Branch) (to []target) {
-	for _, e := range r.edges {
-		for _, b := range branches {
-			if slices.Contains(b.Consumers, e.consumer) {
-				to = append(to, e.target)
+// restrict disconnects all but some branches from a source, until the returned function is called.
+func (l *sourceLane) restrict(in *sourceInput, only []*planner.Branch) (restore func()) {
+	isReached := map[*planner.Node]bool{}
+	targetsOf := map[*planner.Node]*[]target{in.router.source: &in.to}
+	for _, b := range only {
+		for _, n := range b.Consumers {
+			isReached[n] = true
+		}
+		for _, n := range b.Trunk {
+			isReached[n] = true
+			if targetsOf[n] == nil {
+				targetsOf[n] = &l.nodeNamed(n.Spec.Name).to
 			}
 		}
 	}
-	return to
+	saved := map[*planner.Node][]target{}
+	for n, to := range targetsOf {
+		saved[n], *to = *to, nil
+		for _, e := range l.edges[n.Spec.ID] {
+			if isReached[e.consumer] {
+				*to = append(*to, e.target)
+			}
+		}
+	}
+	return func() {
+		for n, to := range targetsOf {
+			*to = saved[n]
+		}
+	}
 }
 
 // branchesOf returns the branches that take the replay of a record which some nodes lack. There are
@@ -119,18 +141,19 @@ func (r *router) count(n *planner.Node, c counts) {
 // takeCounts moves the router's counts to those of a snapshot, for which the source has emitted the
 // given number of rows.
 func (r *router) takeCounts(to map[string]counts, rows int64) {
-	for _, e := range r.edges {
-		// A shuffle counts no rows, but the limit on bad records needs their total.
-		if n := e.consumer; n.Shuffles() && len(r.edges) > 1 && rows > 0 {
-			c := r.counts[n]
-			c.in, c.out = rows, max(0, rows-c.dead)
-			r.counts[n] = c
-		}
-	}
 	for n, c := range r.counts {
-		to[n.Spec.Name] = to[n.Spec.Name].plus(c)
+		c = to[n.Spec.Name].plus(c)
+		// The limit on bad records needs their total, but a shuffle counts no rows, and the trunk may
+		// have filtered most of them out.
+		c.in = max(c.in, rows)
+		if n.Shuffles() {
+			c.out = c.in - c.dead
+		}
+		if !c.isZero() {
+			to[n.Spec.Name] = c
+		}
+		r.counts[n] = counts{}
 	}
-	clear(r.counts)
 }
 
 // widen returns n rows of a builder in a source's schema, with nulls in all other columns and
@@ -181,6 +204,48 @@ func (d *columnDecoder) append(bad connectors.BadRecord) error {
 		d.rows.Truncate(before)
 	}
 	return err
+}
+
+// observeTimes lets the bad records of a chunk advance the watermark if their event times are good.
+// Otherwise the windows of one result would depend on whether another result accepts a record.
+func (s *activeSplit) observeTimes(records []connectors.BadRecord, now time.Time) error {
+	if s.in.time == nil || !slices.ContainsFunc(records, s.in.mayBeUsable) {
+		return nil
+	}
+	d, n := s.in.router.newDecoder(s.id), 0
+	for _, bad := range records {
+		if !s.in.mayBeUsable(bad) {
+			continue
+		}
+		if err := d.append(bad); err == nil {
+			n++
+		} else if isOutage(err) {
+			return fmt.Errorf("decode %s of source %q: %w", bad.Position, s.in.table, err)
+		}
+	}
+	if n == 0 {
+		return nil
+	}
+	rows, err := widen(d.rows, d.columns, s.in.schema, n)
+	if err != nil {
+		return fmt.Errorf("rows of source %q: %w", s.in.table, err)
+	}
+	defer rows.Release()
+	b := batch.FromRecord(rows)
+	defer b.Release()
+	s.in.time.From, s.in.time.Until = s.from, s.until
+	ignore := func(int, string, string) (bool, error) { return false, nil } // The record has its dead letter.
+	if err := s.in.time.Assign(b, now, ignore); err != nil {
+		return err
+	}
+	s.collectTimes(now)
+	return nil
+}
+
+// isOutage reports whether a decoder has failed through no fault of the record, as when its schema
+// registry is down.
+func isOutage(err error) bool {
+	return base.KindOf(err) == base.Retry || errors.Is(err, context.Canceled)
 }
 
 // mayBeUsable reports whether a bad record may be good for results that read fewer columns.
@@ -234,7 +299,7 @@ func (l *sourceLane) offer(s *activeSplit, bad connectors.BadRecord, decoders ma
 			accepting = append(accepting, b)
 			continue
 		}
-		if base.KindOf(err) == base.Retry || errors.Is(err, context.Canceled) { // as from a schema registry
+		if isOutage(err) {
 			return nil, fmt.Errorf("decode %s of source %q: %w", bad.Position, s.in.table, err)
 		}
 		own := bad

@@ -322,7 +322,7 @@ func (b *builder) lane(ctx context.Context, st *planner.Stage, i int) error {
 			readerState:  b.readerState(),
 		}
 		l.summary = l.summaryAtBarrier
-		l.sourceEdges = map[int][]sourceEdge{}
+		l.edges = map[int][]edge{}
 		b.set.sources = append(b.set.sources, l)
 		if err := b.connect(st, &l.lane); err != nil {
 			return err

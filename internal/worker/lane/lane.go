@@ -44,7 +44,7 @@ type lane struct {
 
 	heldInputs map[*node]*heldInput // of the joins with the current rows of a table
 
-	sourceEdges map[int][]sourceEdge // source lanes only, by the id of the source
+	edges map[int][]edge // source lanes only, by the id of the node that emits the rows
 
 	summary    func(source string) timers.Source // source lanes only; see exchange.Producer
 	watermarks []base.Time                       // keyed stages only, by input; watermark is their minimum

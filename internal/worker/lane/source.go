@@ -203,6 +203,9 @@ func (l *sourceLane) consume(s *activeSplit, chunk connectors.Chunk) error {
 	if err != nil {
 		return err
 	}
+	if err := s.observeTimes(chunk.Bad, now); err != nil {
+		return err
+	}
 	s.advanceAfter(chunk)
 	if p, ok := s.in.impl.(Punctuated); ok && len(s.in.assigners) > 0 {
 		s.watermark = max(s.watermark, p.WatermarkAt(chunk.After))
@@ -295,10 +298,9 @@ func (l *sourceLane) removed(in *sourceInput, columns map[string]int64) {
 // number of its first row. Unless only is nil, the rows reach no other branches.
 func (l *sourceLane) take(s *activeSplit, chunk connectors.Chunk, first int64, only []*planner.Branch,
 	now time.Time) error {
-	to := s.in.to
 	s.in.recorder.partial = only != nil
 	if only != nil {
-		to = s.in.router.targets(only)
+		defer l.restrict(s.in, only)()
 	}
 	rec, sel := chunk.Rows, chunk.Selection
 	defer rec.Release()
@@ -309,7 +311,7 @@ func (l *sourceLane) take(s *activeSplit, chunk connectors.Chunk, first int64, o
 		rest.Release()
 		var here []int32
 		here, sel = batch.SplitSelection(sel, int(n))
-		if err := l.process(s, part, here, first+from, to, now); err != nil {
+		if err := l.process(s, part, here, first+from, now); err != nil {
 			return err
 		}
 		from += n
@@ -319,8 +321,7 @@ func (l *sourceLane) take(s *activeSplit, chunk connectors.Chunk, first int64, o
 
 // process turns a record into a batch with event times and pushes it through the operator chain. It
 // releases rec. sel is the reader's selection, or nil, and first is the number of the first row.
-func (l *sourceLane) process(s *activeSplit, rec arrow.RecordBatch, sel []int32, first int64, to []target,
-	now time.Time) error {
+func (l *sourceLane) process(s *activeSplit, rec arrow.RecordBatch, sel []int32, first int64, now time.Time) error {
 	normalize := batch.Normalize
 	if s.in.dictionaries {
 		normalize = batch.NormalizeKeepDictionaries
@@ -368,7 +369,7 @@ func (l *sourceLane) process(s *activeSplit, rec arrow.RecordBatch, sel []int32,
 	}
 	if b.Len() == 0 {
 		b.Release()
-	} else if err := send(to, b); err != nil {
+	} else if err := send(s.in.to, b); err != nil {
 		return err
 	}
 	s.collectTimes(now)

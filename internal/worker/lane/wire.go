@@ -71,8 +71,8 @@ func (b *builder) wire(ctx context.Context, st *planner.Stage, l *lane) (map[int
 		}
 		for i, from := range n.Spec.Inputs {
 			to[from] = append(to[from], l.guard(b.opt.Graph, n, i, ins[i]))
-			if b.opt.Graph.Nodes[from].Spec.Source != nil {
-				l.sourceEdges[from] = append(l.sourceEdges[from], sourceEdge{n, ins[i]})
+			if l.stage == 0 {
+				l.edges[from] = append(l.edges[from], edge{n, ins[i]})
 			}
 		}
 	}
