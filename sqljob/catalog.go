@@ -268,6 +268,7 @@ func (c catalog) sourceTable(name string, src *source, t *declared.Table, ref pl
 	}
 	table.ColumnID = func(column string) string { return plan.Hash(column, s.definition(column)) }
 	table.IsStoredByKey = table.Changing && table.Key != nil && s.rows.Options.History == ""
+	table.RejectsRecords = !table.Changing && s.rows.Options.History == ""
 	table.Shareable, c.sources[table] = true, s
 	return table, nil
 }

@@ -5,6 +5,9 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/rows/rowkey"
 )
@@ -79,11 +82,28 @@ func (s *indexPlanner) leafOf(n *Node) *joinTree {
 	if s.lift(n) == nil && (hasEventTime(n) || Contains(n, ArrivalOp)) {
 		return nil
 	}
+	// An index would store the whole struct, and so lose records because of fields that are unused.
+	if s.hasStructOfStream(n) {
+		return nil
+	}
 	t := &joinTree{inputs: []treeInput{{node: n}}, equal: equivalence{}, names: map[string]string{}}
 	for _, column := range n.Columns() {
 		t.names[column] = column
 	}
 	return t
+}
+
+// hasStructOfStream reports whether n may read structs from a table with RejectsRecords.
+func (s *indexPlanner) hasStructOfStream(n *Node) bool {
+	isStruct := func(t arrow.DataType) bool { return t.ID() == arrow.STRUCT }
+	for _, scan := range Scans(n) {
+		for _, column := range scan.Columns() {
+			if scan.Table.RejectsRecords && types.Contains(s.Type(column), isStruct) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // treeOfJoin returns the largest tree for a join that a delta join can compute.

@@ -63,7 +63,28 @@ func (s *indexPlanner) liftScan(n *Node) *lifted {
 		}
 		l.names[e.Name], l.columns[name] = name, column
 	}
+	if t.RejectsRecords && !s.addColumnsOfOtherScans(l) {
+		return nil
+	}
 	return l.where(checks)
+}
+
+// addColumnsOfOtherScans gives l all columns that the plan reads of its table, as in a self-join.
+// It returns false if one of these is computed, which could fail, or may be read only in part.
+func (s *indexPlanner) addColumnsOfOtherScans(l *lifted) bool {
+	for _, scan := range Scans(s.root) {
+		for _, e := range scan.Exprs {
+			if _, isKnown := l.columns[e.Column]; isKnown || scan.Table.ID != l.table.ID {
+				continue
+			}
+			if _, isPlain := l.table.Plain(e.Column); !isPlain || s.hasStructOfStream(scan) {
+				return false
+			}
+			typ := s.Type(e.Name)
+			l.columns[e.Column] = liftedColumn{TableColumn: l.table.identify(e.Column, typ), typ: typ}
+		}
+	}
+	return true
 }
 
 func (s *indexPlanner) liftStep(n *Node) *lifted {
@@ -174,6 +195,11 @@ func (l *lifted) arrangement(want indexWant) *plan.Arrangement {
 		}
 		if column.value != nil || column.computed {
 			a.IsTable, strict = false, append(strict, name)
+		}
+	}
+	for name, column := range l.columns {
+		if l.table.RejectsRecords && column.value == nil {
+			strict = append(strict, name)
 		}
 	}
 	for _, name := range strict {

@@ -109,6 +109,9 @@ type Table struct {
 	Rows float64
 	// Shareable is set if ID also identifies the rows of the table in other statements; see Arrangement.
 	Shareable bool
+	// RejectsRecords is set if a statement loses each record that has a bad value in any column or
+	// field that it reads. Only statements with the same columns can share an arrangement.
+	RejectsRecords bool
 	// IsStoredByKey is set if the job stores the current rows of the table by Key, so that joins can read them there.
 	IsStoredByKey bool
 

@@ -100,7 +100,7 @@ func TestTablesWithoutKeysAreAggregatedEagerly(t *testing.T) {
 func TestALaterJoinOfTimedArrangements(t *testing.T) {
 	w, r := newWarehouse(t), rand.New(rand.NewPCG(8, 0))
 	for _, view := range []string{"a", "b"} {
-		w.views[view+"1"] = "select x.v, y.s from timed_log x join timed_log y on y.c = x.a"
+		w.views[view+"1"] = "select x.v, y.a from timed_log x join timed_log y on y.v = x.a"
 		w.views[view+"2"] = "select x.v, y.s from timed x join timed y on y.id = x.a"
 	}
 	w.step(r)
