@@ -159,6 +159,9 @@ func (m *merger) scan(n *plan.Node) *placed {
 		if columns == nil || (len(columns) < len(s.Columns) && !m.readsStream.has(s)) {
 			continue
 		}
+		if len(columns) < len(s.Columns) && m.losesRecordsForOthers(s, n) {
+			continue
+		}
 		table := m.keep(s)
 		has := columnNames(s)
 		if s.View == nil && !table.isVerbatim {
@@ -167,6 +170,29 @@ func (m *merger) scan(n *plan.Node) *placed {
 		return m.adapt(m.add(backfill, table), n, has, columns)
 	}
 	return nil
+}
+
+// losesRecordsForOthers reports whether a stored node, which has more columns than n, may lack
+// records of a stream because of values that only another result uses.
+func (m *merger) losesRecordsForOthers(s, n *plan.Node) bool {
+	if !slices.ContainsFunc(m.stored.Downstream(s), func(x *plan.Node) bool { return m.successor[x] != nil }) {
+		return false // It belongs to the earlier query of the same result.
+	}
+	for _, source := range m.next.upstream(n, isSource) {
+		if connectors.OfSource(source.Impl).Transient {
+			return false // Without the stored rows, n would lack all earlier records.
+		}
+	}
+	if s.View != nil {
+		return true
+	}
+	// Further aggregates of the same values are harmless.
+	in, was := m.next.input(n, 0), m.stored.input(s, 0)
+	isUsed := map[digest]bool{}
+	for _, c := range in.Columns {
+		isUsed[m.next.column(in, c.Name)] = true
+	}
+	return slices.ContainsFunc(was.Columns, func(c plan.Column) bool { return !isUsed[m.stored.column(was, c.Name)] })
 }
 
 // scannersOf returns the stored nodes that can scan the rows of n.
