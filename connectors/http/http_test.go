@@ -39,6 +39,7 @@ type inbox struct {
 	source  sabothttp.Source
 	reader  connectors.Reader
 	schema  *arrow.Schema
+	all     *arrow.Schema // as described; may be nil
 	pace    connectors.Pace
 	at      connectors.Position
 	unknown map[string]int64       // of the last chunk
@@ -62,7 +63,7 @@ func (i *inbox) start() {
 	i.t.Helper()
 	var err error
 	req := connectors.OpenRequest{Schema: i.schema, Split: connectors.Split{ID: "inbox"}, Position: i.at,
-		MaxRows: 10, Pace: i.pace, BufferBytes: bufferBytes, Columns: []string{"shop", "cents"}}
+		MaxRows: 10, Pace: i.pace, BufferBytes: bufferBytes, Columns: []string{"shop", "cents"}, Described: i.all}
 	if i.reader, err = i.source.Open(i.t.Context(), req); err != nil {
 		i.t.Fatal(err)
 	}
@@ -231,6 +232,22 @@ func TestRefusals(t *testing.T) {
 	answer := i.post(`{"shop":"b","cents":2}`, auth...)
 	if got := i.read(1); got[0] != "b 2 (null)" {
 		t.Errorf("rows of refused requests remain: %q", got)
+	}
+	i.commit()
+	i.want(answer, "204")
+}
+
+// Otherwise a new view of that column would take requests away from all other results.
+func TestBadValueIsRefusedInAnUnreadColumn(t *testing.T) {
+	i := open(t, sabothttp.Source{Like: order{}})
+	i.close()
+	i.all = i.schema
+	i.schema = arrow.NewSchema(slices.Delete(i.all.Fields(), 1, 2), nil)
+	i.start()
+	i.want(i.post(`{"shop":"a","cents":"many"}`), `400 object 1: column "cents"`)
+	answer := i.post(`{"shop":"b","cents":2}`)
+	if got := i.read(1); !strings.HasPrefix(got[0], "b ") {
+		t.Errorf("got the rows %q, want that of b", got)
 	}
 	i.commit()
 	i.want(answer, "204")

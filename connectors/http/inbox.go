@@ -50,6 +50,10 @@ type inbox struct {
 	pending  map[digest]*request // the open requests that have an id
 	unknown  map[string]int64    // unknown fields of the buffered requests
 	warned   bool                // errIDs has been logged
+
+	// checkUnread decodes the columns that the job does not read, and is nil if there are none. A
+	// request is refused for all results, so that must not depend on which views exist.
+	checkUnread func(ctx context.Context, record []byte) error
 }
 
 // request is an accepted request that awaits its commit.
@@ -135,7 +139,14 @@ func (b *inbox) decode(ctx context.Context, id string, p payload, r *request, me
 		limit = memory.budget.limit
 	}
 	before, raw, size := b.build.StringBytes(), 0, int64(0)
-	appendRow := func(record []byte) error { return b.appendRow(ctx, record, id, r.since) }
+	appendRow := func(record []byte) error {
+		if b.checkUnread != nil && !p.batch {
+			if err := b.checkUnread(ctx, record); err != nil {
+				return err
+			}
+		}
+		return b.appendRow(ctx, record, id, r.since)
+	}
 	for i, m := range p.messages {
 		for b.unpack.Reset(m, 0); b.unpack.More(); {
 			record, err := b.unpack.Next(b.build, appendRow)

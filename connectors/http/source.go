@@ -128,6 +128,9 @@ func (s Source) Open(ctx context.Context, req connectors.OpenRequest) (connector
 	if b.decoder, b.metadata, err = s.input().NewDecoder(ctx, req, req.Schema); err != nil {
 		return nil, err
 	}
+	if b.checkUnread, err = s.newUnreadCheck(ctx, req); err != nil {
+		return nil, err
+	}
 	// Restore the committed ids before accepting requests, or a retry could be counted twice.
 	if b.last, err = b.ids.restore(req.Position); err != nil {
 		return nil, err
@@ -150,6 +153,32 @@ func (s Source) Open(ctx context.Context, req connectors.OpenRequest) (connector
 		return nil, err
 	}
 	return serve(ctx, s, h)
+}
+
+// newUnreadCheck returns inbox.checkUnread.
+func (s Source) newUnreadCheck(ctx context.Context, req connectors.OpenRequest) (
+	func(context.Context, []byte) error, error) {
+	var unread []arrow.Field
+	for _, f := range cmp.Or(req.Described, req.Schema).Fields() {
+		read, ok := req.Schema.FieldsByName(f.Name)
+		if batch.Supported(f.Type) && (!ok || !arrow.TypeEqual(read[0].Type, f.Type)) {
+			unread = append(unread, f)
+		}
+	}
+	if unread == nil {
+		return nil, nil
+	}
+	schema := arrow.NewSchema(unread, new(req.Schema.Metadata()))
+	decoder, toFill, err := s.input().NewDecoder(ctx, req, schema)
+	if err != nil || len(toFill) == len(unread) {
+		return nil, err
+	}
+	scratch := batch.NewBuilder(schema)
+	return func(ctx context.Context, record []byte) error {
+		defer scratch.Truncate(0)
+		defer formats.TakeUnknown(decoder) // The inbox's own decoder reports them.
+		return decoder.Decode(ctx, scratch, record)
+	}, nil
 }
 
 func (s Source) newInbox(req connectors.OpenRequest, schema *arrow.Schema) *inbox {

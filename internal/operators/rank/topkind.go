@@ -7,6 +7,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
@@ -31,6 +32,12 @@ func (TopKind) Bind(n *plan.Node, in []operator.RowType) (operator.RowType, erro
 			err = operator.CheckOrderable(f)
 		}
 		errs, reads = append(errs, err), append(reads, o.Column)
+	}
+	// All results get the same row of an id, so its validity must not depend on the columns in use.
+	for _, f := range rows.Columns.Fields() {
+		if spec.OfIDs && batch.Supported(f.Type) {
+			reads = append(reads, f.Name)
+		}
 	}
 	out.Reads = [][]string{reads}
 	// Derive the unique keys of the output, which sinks and joins rely on.
