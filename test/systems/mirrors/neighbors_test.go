@@ -5,8 +5,11 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"runtime"
+	"runtime/debug"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kfake"
@@ -18,15 +21,22 @@ import (
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
-// neighborTables declares the input besides the mirror. The verbs are a folder and the URL of a service.
+// neighborTables declares the input besides the mirror. The verbs are a folder, the URL of a
+// service, and one of eventTimes.
 const neighborTables = `set client_views = true;
 	create table events (at timestamp, who int, cents int, zip int, code int, size struct(kg int, cm int),
-		watermark for at as at - interval '2 days') with (connector = 'file', url = '%[1]s/*.jsonl.gz', watch = '500ms');
+		%[3]s - interval '2 days') with (connector = 'file', url = '%[1]s/*.jsonl.gz', watch = '500ms');
 	create table hasty (at timestamp, cents int, watermark for at as at)
 		with (connector = 'file', url = '%[1]s/*.jsonl.gz', watch = '500ms');
 	create function ask(x jsonb) returns jsonb language http with (url = '%[2]s');`
 
+// All views of events share the operator that computes the second of these.
+var eventTimes = []string{"watermark for at as at", "seen as at + interval '1 hour', watermark for seen as seen"}
+
 const (
+	growingState = "growing_state"
+
+	joinWith  = "as select o.id, e.%s from orders o join events e using (who)"
 	sumOfEach = "as select who, sum(cents) from events group by 1"
 	sumPerDay = "as select window_start, sum(cents) from tumble(%s, interval '1 day') group by 1"
 	askAbout  = "as select id, ask(to_jsonb('NAME ' || cents)) from orders"
@@ -39,6 +49,7 @@ var residents = []struct{ name, definition string }{
 	{"daily", fmt.Sprintf(sumPerDay, "events")},
 	{"totals", "as select who, sum(cents), count(*) from orders group by 1"},
 	{"joined", "as select o.id, sum(e.cents) from orders o join events e using (who) group by 1"},
+	{"paired", fmt.Sprintf(joinWith, "cents")},
 	{"remembers", "with (state_ttl = '300 days') " + sumOfEach},
 }
 
@@ -56,10 +67,11 @@ type neighborKind struct {
 var neighborKinds = []neighborKind{
 	{name: "bad_column", definition: "as select zip, count(*) from events group by 1"},
 	{name: "bad_field", definition: "as select max((size).cm) from events"},
+	{name: "bad_join", definition: fmt.Sprintf(joinWith, "zip")},
 	{name: "bad_expression", definition: "as select id, 1 / (cents % 2) from orders"},
 	{name: "other_ttl", definition: "with (state_ttl = '1 hour') " + sumOfEach},
 	{name: "other_watermark", definition: fmt.Sprintf(sumPerDay, "hasty")},
-	{name: "growing_state", isSlow: true, definition: fmt.Sprintf(`as select id, n, repeat(md5(cents::text), 32)
+	{name: growingState, isSlow: true, definition: fmt.Sprintf(`as select id, n, repeat(md5(cents::text), 32)
 		from orders, generate_series(1, %d) n`, 5*smallMemory/1024/firstOrders)},
 	{name: "mostly_bad", definition: "as select sum(code) from events", failure: "are bad",
 		misbehave: func(h *neighborhood, _ string) { h.floodWithBadCodes() }},
@@ -120,32 +132,48 @@ func (k neighborKind) create(view string) string {
 // neighbors come and go.
 func TestResultsAreTheSameAmongNeighbors(t *testing.T) {
 	tier.Integration(t)
-	t.Parallel()
+	if tier.IsFull() { // The test keeps all cores busy, so it runs alone.
+		defer debug.SetGCPercent(debug.SetGCPercent(400))
+	} else {
+		t.Parallel()
+	}
+	// A history mostly waits, so more of them run at once than -parallel would allow.
+	var histories sync.WaitGroup
+	slots := make(chan struct{}, 4*runtime.GOMAXPROCS(0))
 	for i := range tier.Scale(len(deployments), 200) {
 		seed := int(*runtest.FirstSeed) + i
 		deployment := deployments[seed%len(deployments)]
-		t.Run(fmt.Sprint(seed, " ", deployment), func(t *testing.T) {
-			t.Parallel()
-			// An open transaction delays the snapshots of its whole server.
-			h := newNeighborhood(t, servertest.StartPostgres(t), seed, deployment)
-			kinds := kindsOfRound(h.round)
-			if !tier.IsFull() { // The script has these kinds too.
-				kinds = slices.DeleteFunc(kinds, neighborKind.isPassive)
-			}
-			// The histories of a round take turns through one permutation, so each round has all kinds.
-			for turn, k := range newRandom(h.round).Perm(len(kinds)) {
-				if turn%len(deployments) != seed%len(deployments) {
-					continue
-				}
-				h.moveIn(kinds[k])
-				switch h.random.IntN(4) {
-				case 0, 1:
-					h.moveOut()
-				case 2:
-					h.restartWithOtherScript()
-				}
-			}
+		slots <- struct{}{}
+		histories.Go(func() {
+			defer func() { <-slots }()
+			t.Run(fmt.Sprint(seed, " ", deployment), func(t *testing.T) { playHistory(t, seed, deployment) })
 		})
+	}
+	histories.Wait()
+}
+
+func playHistory(t *testing.T, seed int, deployment string) {
+	// An open transaction delays the snapshots of its whole server.
+	h := newNeighborhood(t, servertest.StartPostgres(t), seed, deployment)
+	kinds := kindsOfRound(h.round)
+	if !tier.IsFull() { // The script has these kinds too.
+		kinds = slices.DeleteFunc(kinds, neighborKind.isPassive)
+	}
+	// The histories of a round take turns through one permutation, so each round has all kinds.
+	for turn, k := range newRandom(h.round).Perm(len(kinds)) {
+		if turn%len(deployments) != seed%len(deployments) {
+			continue
+		}
+		h.moveIn(kinds[k])
+		switch h.random.IntN(4) {
+		case 0, 1:
+			h.moveOut()
+		case 2:
+			h.restartWithOtherScript()
+		}
+	}
+	if h.hasSmallMemory() {
+		h.checkStateExceedsMemory()
 	}
 }
 

@@ -14,6 +14,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -25,6 +26,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/testutil/runtest"
 	"github.com/sabot-stream/sabot/internal/testutil/servertest"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
+	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/run"
 )
 
@@ -47,6 +49,17 @@ type deployedJob struct {
 	deployment string
 	processes  []*runtest.Process
 	db         *session.DB
+	manifest   *pb.Manifest // the last one that was read
+	version    objstore.Version
+}
+
+// Manifest decodes each commit only once, however often the test polls.
+func (j *deployedJob) Manifest() *pb.Manifest {
+	_, version, err := j.Bucket.Get(j.Ctx, checkpoint.NewPaths("meters").Current())
+	if err != nil || version != j.version {
+		j.manifest, j.version = j.Cluster.Manifest(), version
+	}
+	return j.manifest
 }
 
 func (j *deployedJob) start() {
@@ -127,26 +140,35 @@ func isDropped(_ *pb.Manifest, r *pb.Result) bool { return r == nil }
 // read returns the sorted rows of all residents, and how many each omits. The read must not fail.
 func (j *deployedJob) read(isFresh bool) string {
 	j.T.Helper()
+	texts, errs := make([]string, len(residents)), make([]error, len(residents))
+	var readers sync.WaitGroup // Concurrent reads share their rounds, which are costly for Postgres.
+	for i, v := range residents {
+		readers.Go(func() { texts[i], errs[i] = j.readView(v.name, isFresh) })
+	}
+	readers.Wait()
+	if err := errors.Join(errs...); err != nil {
+		j.T.Fatal(err)
+	}
+	return strings.Join(texts, "")
+}
+
+func (j *deployedJob) readView(view string, isFresh bool) (text string, _ error) {
 	ctx, cancel := context.WithTimeout(j.Ctx, tier.Timeout)
 	defer cancel()
-	var all strings.Builder
-	for _, v := range residents {
-		var rows strings.Builder
-		client, query := j.db.ClientSession(), "table meters."+v.name
-		client.Warn = func(message string) {
-			if _, omitted, ok := strings.Cut(message, " omits "); ok {
-				fmt.Fprintln(&all, v.name, "omits", strings.Fields(omitted)[0])
-			}
+	client, query := j.db.ClientSession(), "table meters."+view
+	client.Warn = func(message string) {
+		if _, omitted, ok := strings.Cut(message, " omits "); ok {
+			text += fmt.Sprintln(view, "omits", strings.Fields(omitted)[0])
 		}
-		if isFresh {
-			query = "set max_staleness = 0;" + query
-		}
-		if err := client.Run(ctx, "reader", query, session.CSV(&rows)); err != nil {
-			j.T.Fatalf("%s: %v", query, err)
-		}
-		fmt.Fprintln(&all, v.name, slices.Sorted(strings.SplitSeq(rows.String(), "\n")))
 	}
-	return all.String()
+	if isFresh {
+		query = "set max_staleness = 0;" + query
+	}
+	var rows strings.Builder
+	if err := client.Run(ctx, "reader", query, session.CSV(&rows)); err != nil {
+		return "", fmt.Errorf("%s: %w", query, err)
+	}
+	return text + fmt.Sprintln(view, slices.Sorted(strings.SplitSeq(rows.String(), "\n"))), nil
 }
 
 // neighborhood is one history of TestResultsAreTheSameAmongNeighbors.
@@ -168,14 +190,14 @@ func newNeighborhood(t *testing.T, server *servertest.Postgres, seed int, deploy
 	h := &neighborhood{T: t, random: newRandom(seed), round: seed / len(deployments), folder: t.TempDir()}
 	service := httptest.NewServer(h)
 	t.Cleanup(service.Close)
-	h.script = fmt.Sprintf(neighborTables, h.folder, service.URL)
+	h.script = fmt.Sprintf(neighborTables, h.folder, service.URL, eventTimes[seed%len(eventTimes)])
 	last := residents[len(residents)-1]
 	for _, v := range residents[:len(residents)-1] {
 		h.script += "create materialized view " + v.name + " " + v.definition + ";"
 	}
 	h.alone, h.crowded = h.newJob(server, inOneProcess), h.newJob(server, deployment)
 	h.alone.Opt.Lanes = 1
-	if h.round%10 == 5 {
+	if h.hasSmallMemory() {
 		h.crowded.Opt.Memory = smallMemory
 	}
 	h.writeInput()
@@ -187,6 +209,16 @@ func newNeighborhood(t *testing.T, server *servertest.Postgres, seed int, deploy
 	}
 	h.compare()
 	return h
+}
+
+func (h *neighborhood) hasSmallMemory() bool { return tier.IsFull() && h.round%10 == 5 }
+
+func (h *neighborhood) checkStateExceedsMemory() {
+	query := "select sum(length(repeat)) from meters.script_" + growingState
+	got := h.crowded.ask(query)
+	if size, _ := strconv.Atoi(got); size < 5*smallMemory {
+		h.Errorf("%s: got %s, want at least five times the memory", query, got)
+	}
 }
 
 func (h *neighborhood) newJob(server *servertest.Postgres, deployment string) *deployedJob {
@@ -228,7 +260,8 @@ func (h *neighborhood) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 func (h *neighborhood) scriptWithNeighbors() string {
 	script := h.script
 	for _, k := range kindsOfRound(h.round) {
-		if k.isPassive() && h.random.IntN(2) == 0 {
+		isRequired := k.name == growingState && h.hasSmallMemory()
+		if isRequired || (k.isPassive() && h.random.IntN(2) == 0) {
 			h.Log("the script has", k.name)
 			script += k.create("script_" + k.name)
 		}
@@ -261,8 +294,7 @@ func (h *neighborhood) writeInput() {
 		}
 		return fmt.Sprint(h.random.IntN(100))
 	}
-	// Results that share a source share its watermark, so the latest event is good.
-	lines := fmt.Sprintf(`{"at": "%s 12:00:00", "who": 0, "cents": 1}`+"\n", h.date(0))
+	lines := fmt.Sprintf(`{"at": "%s 12:00:00", "who": 0, "cents": %s}`+"\n", h.date(0), number())
 	for range 8 {
 		lines += fmt.Sprintf(`{"at": "%s 06:00:00", "who": %d, "cents": %s, "zip": %s, "size": {"kg": %s, "cm": %s}}`+"\n",
 			h.date(-h.random.IntN(3)), h.random.IntN(6), number(), number(), number(), number())
