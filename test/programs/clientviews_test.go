@@ -284,13 +284,10 @@ func (o *viewOwner) step() error {
 			return o.step()
 		}
 	}
-	_, err := o.conn.Exec(o.Context(), statement)
-	if o.conn.PgConn().TxStatus() != 'I' {
-		_, _ = o.conn.Exec(o.Context(), "rollback") // the next statement fails if this does
-	}
+	err := o.submit(statement)
 	isAnswered := !isLeftToJob(err)
 	for isWaiting := !isAnswered; isWaiting; { // requests are applied in order, so this one ends the wait
-		_, err := o.conn.Exec(o.Context(), "drop materialized view if exists shop.barrier")
+		err := o.submit("drop materialized view if exists shop.barrier")
 		if isWaiting = isLeftToJob(err); err != nil && !isWaiting {
 			return err
 		}
@@ -314,6 +311,19 @@ func (o *viewOwner) step() error {
 	}
 	o.queries = got
 	return nil
+}
+
+// submit sends a statement once the job's log has room. The clients fill it while a start is slow.
+func (o *viewOwner) submit(statement string) error {
+	for deadline := time.Now().Add(tier.Timeout); ; time.Sleep(100 * time.Millisecond) {
+		_, err := o.conn.Exec(o.Context(), statement)
+		if o.conn.PgConn().TxStatus() != 'I' {
+			_, _ = o.conn.Exec(o.Context(), "rollback") // the next statement fails if this does
+		}
+		if e, ok := errors.AsType[*pgconn.PgError](err); !ok || e.Code != "54000" || time.Now().After(deadline) {
+			return err
+		}
+	}
 }
 
 func isLeftToJob(err error) bool {

@@ -194,8 +194,9 @@ func checkValuesOfAllTypes(r *mirrorRig, db *servertest.Database) {
 
 // A cluster captures a table on demand, and edits give the mirror a destination and remove it again.
 func TestMirrorGainsAndLosesItsDestination(t *testing.T) {
-	r := newMirrorRig(t, servertest.StartPostgres(t))
-	t.Parallel()
+	server := servertest.StartPostgres(t)
+	t.Parallel() // before the rig, whose deadline would pass while the serial tests run
+	r := newMirrorRig(t, server)
 	r.from.Exec("create table app.a (id int primary key)", "create table app.b (id int primary key)",
 		"insert into app.a values (1)", "insert into app.b values (1)")
 	r.more = "create materialized view n as select count(*) from shop.a"
