@@ -82,7 +82,8 @@ func (c *compiler) bindingOf(q *query) *plan.Binding {
 	// Arrow's format does not distinguish all types of the binder.
 	decoded, err := schemacodec.Decode(b.Schema)
 	isSame := func(x, y arrow.Field) bool { return x.Equal(y) && types.ArrowName(x.Type) == types.ArrowName(y.Type) }
-	if err != nil || decoded.String() != q.schema.String() || !slices.EqualFunc(decoded.Fields(), q.schema.Fields(), isSame) {
+	if err != nil || decoded.String() != q.schema.String() ||
+		!slices.EqualFunc(decoded.Fields(), q.schema.Fields(), isSame) {
 		return nil
 	}
 	return b

@@ -69,6 +69,22 @@ func (g *Graph) Branches(source *Node) (branches []*Branch) {
 	return branches
 }
 
+// ShufflesAtForks returns the shuffles that may be the heads of a source's branches. It is much
+// cheaper than Graph.Branches.
+func (n *Node) ShufflesAtForks() (shuffles []*Node) {
+	seen := map[*Node]bool{}
+	for queue := []*Node{n}; len(queue) > 0; queue = queue[1:] {
+		for _, c := range queue[0].Consumers {
+			if c.Shuffles() && len(queue[0].Consumers) > 1 {
+				shuffles = append(shuffles, c)
+			} else if c.isRowWise() && !seen[c] {
+				queue, seen[c] = append(queue, c), true
+			}
+		}
+	}
+	return shuffles
+}
+
 // isRowWise reports whether n has no state, and emits the result of each row at once.
 func (n *Node) isRowWise() bool {
 	switch n.Spec.Kind {

@@ -54,6 +54,7 @@ func CheckBindings(t testing.TB, job *sabot.Job, bucket objstore.Bucket) {
 }
 
 func describeSource(n *plan.Node) (*arrow.Schema, error) {
-	schema, _, err := n.Impl.(connectors.Source).Describe(context.Background(), connectors.DescribeRequest{ColumnsOnly: true})
+	req := connectors.DescribeRequest{ColumnsOnly: true}
+	schema, _, err := n.Impl.(connectors.Source).Describe(context.Background(), req)
 	return schema, err
 }

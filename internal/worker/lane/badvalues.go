@@ -58,10 +58,8 @@ func (l *sourceLane) newRouter(ctx context.Context, g *planner.Graph, in *source
 			return impl.Redecode(ctx, req)
 		},
 	}
-	for _, n := range source.Consumers {
-		if n.Shuffles() && len(source.Consumers) > 1 { // It counts no rows itself; see takeCounts.
-			r.count(n, counts{})
-		}
+	for _, n := range source.ShufflesAtForks() { // They count no rows themselves; see takeCounts.
+		r.count(n, counts{})
 	}
 	r.isUniform = sync.OnceValue(func() bool {
 		for _, b := range r.branches() {

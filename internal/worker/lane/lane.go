@@ -37,8 +37,8 @@ type lane struct {
 	ended     bool             // whether all input has been processed
 	dirty     *atomic.Bool     // there is more to commit than rows, such as a watermark
 
-	// dormant is set until a keyed lane has opened its operators. Other goroutines may then read
-	// times and states.
+	// dormant is set until a keyed lane has opened its operators. Other goroutines may read times
+	// and states only afterwards.
 	dormant  *atomic.Bool
 	shuffles map[*planner.Node]target
 

@@ -148,14 +148,15 @@ func TestManyBadValuesFailOnlyTheirView(t *testing.T) {
 func TestBadValuesBehindASharedFilter(t *testing.T) {
 	tier.Integration(t)
 	w := runtest.NewWorkspace(t, "", map[string]string{
-		"in.csv": "id,zip\n" + strings.Repeat("0,1\n", 2000) + strings.Repeat("1,NA\n", 1000) + "2,2\n",
+		"a.csv": "id,zip\n" + strings.Repeat("0,1\n", 2000), // Its lane meets no bad value.
+		"b.csv": "id,zip\n" + strings.Repeat("1,NA\n", 1000) + "2,2\n",
 	})
 	job := sabot.NewJob("j")
 	columns := arrow.NewSchema([]arrow.Field{{Name: "id", Type: types.Int64}, {Name: "zip", Type: types.Int64}}, nil)
-	kept := job.Source("in", file.Source{URL: w.Dir + "/in.csv", Schema: columns}).Filter(sabot.Col("id").Gt(0))
+	kept := job.Source("in", file.Source{URL: w.Dir + "/*.csv", Schema: columns}).Filter(sabot.Col("id").Gt(0))
 	kept.Select(sabot.Col("id")).View("ids")
 	kept.View("zips")
-	options := run.Options{Store: w.Store(), Lanes: 1, Partitions: 2, MaxBad: 0.5, Checkpoint: time.Hour}
+	options := run.Options{Store: w.Store(), Lanes: 2, Partitions: 2, MaxBad: 0.5, Checkpoint: time.Hour}
 	if _, err := run.Run(t.Context(), job, options); err != nil {
 		t.Fatal(err)
 	}
