@@ -61,7 +61,7 @@ func (f *feed) advanceReads(ctx context.Context) error {
 func (f *feed) startWave(ctx context.Context, t *table) error {
 	switch {
 	case t.at.Phase == complete && len(t.at.Repairs) > 0:
-		f.startRepair(ctx, t)
+		return f.startRepair(ctx, t)
 	case t.at.Refresh != nil:
 		return f.startRefresh(ctx, t)
 	case t.at.Phase != copying: // there is nothing to read

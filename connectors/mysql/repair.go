@@ -71,7 +71,7 @@ func (f *feed) shareRepairs(requests []repairRequest) error {
 }
 
 // startRepair reads some of the rows that await a repair, all of one relation.
-func (f *feed) startRepair(ctx context.Context, t *table) {
+func (f *feed) startRepair(ctx context.Context, t *table) error {
 	r, n := t.relations[t.at.Repairs[0].Relation], 1
 	for n < min(len(t.at.Repairs), repairKeys) && t.at.Repairs[n].Relation == r.index {
 		n++
@@ -82,8 +82,7 @@ func (f *feed) startRepair(ctx context.Context, t *table) {
 	for _, stale := range t.at.Repairs[:n] {
 		key, ok := r.parseKey(stale.Key)
 		if !ok {
-			f.copyAgain(t, "a row that needs a repair has a key that the table cannot have")
-			return
+			return f.abandon(t, connectors.Altered, "a row that needs a repair has a key that the table cannot have")
 		}
 		missing[identify(key)] = key
 		var equal []string
@@ -131,6 +130,7 @@ func (f *feed) startRepair(ctx context.Context, t *table) {
 	f.startRead(ctx, w, nil, func(conn *server.Conn, send func(rowBatch) error) error {
 		return stream(conn, r, query, send)
 	})
+	return nil
 }
 
 func (f *feed) appendRepaired(t *table, r *relation, row ledger.Row) {

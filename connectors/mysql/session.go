@@ -73,7 +73,10 @@ func (f *feed) run(ctx context.Context, logs []*logPosition) (err error) {
 			f.moved = true
 		}
 		if t.at.ZeroDates && t.zeroDatesAsNull && t.keepsTable() {
-			f.copyAgain(t, "zero_dates is 'null' now, and rows with such dates have failed")
+			const why = "zero_dates is 'null' now, and rows with such dates have failed"
+			if err := f.abandon(t, connectors.Altered, why); err != nil {
+				return err
+			}
 		}
 	}
 	if f.charsets, err = f.conn.Charsets(); err != nil {

@@ -114,8 +114,8 @@ func (t *capture) logChanged(kind connectors.ChangeKind, why string) error {
 // skipGap handles a log that does not continue the position. It stops the job, or schedules the snapshots
 // that the user has allowed. It always returns an error, which is errRestart on success.
 func (f *feed) skipGap(ctx context.Context, kind connectors.ChangeKind, why string) error {
-	// The gap affects all tables. A snapshot repairs a mirrored table, so a request for one of them
-	// extends to all. The other tables lose changes, which the user must accept for each.
+	// The gap affects all tables. A request for one snapshot extends to all tables that may skip
+	// changes. For each of the others, the user must accept the loss.
 	requested := slices.ContainsFunc(f.tables, func(t *capture) bool { return t.at.Resync })
 	// The error should name a mirrored table. One that names only a query's source would fail the
 	// query's views, although the job must stop.
@@ -128,7 +128,7 @@ func (f *feed) skipGap(ctx context.Context, kind connectors.ChangeKind, why stri
 		switch {
 		case !t.at.follows():
 			continue
-		case !t.SkipLost && !t.at.Resync && !(requested && t.source.mirrors()):
+		case !t.SkipLost && !t.at.Resync && !(requested && t.maySkipChanges()):
 			return t.logChanged(kind, why)
 		case t.source.mirrors():
 			f.log.Warn("taking a new snapshot", "table", t.source.Table, "reason", why)
@@ -143,16 +143,16 @@ func (f *feed) skipGap(ctx context.Context, kind connectors.ChangeKind, why stri
 }
 
 // resolveDoubt handles a log that may or may not continue the position. An ordinary crash can cause
-// that, so a mirrored table gets a new snapshot unasked. The others continue once the user has agreed.
+// that, so a table that may skip changes gets a new snapshot. The others need the user's consent.
 func (f *feed) resolveDoubt(ctx context.Context, why string) error {
 	for _, t := range f.tables {
 		switch {
 		case !t.at.follows():
+		case !t.maySkipChanges() && !t.SkipLost && !t.at.Resync:
+			return t.logChanged(connectors.Diverged, why)
 		case t.source.mirrors():
 			f.log.Warn("taking a new snapshot", "table", t.source.Table, "reason", why)
 			t.at = recopy()
-		case !t.SkipLost && !t.at.Resync:
-			return t.logChanged(connectors.Diverged, why)
 		}
 	}
 	f.history = historyAt(f.server.origin, f.lsn)

@@ -389,14 +389,14 @@ func (t *capture) repartitioned(ctx context.Context, db *pgx.Conn, was *definiti
 	return append(changed, added...), cmp.Or(why, fmt.Sprintf("partition %s was attached with rows", attached)), nil
 }
 
-// maySkipChanges reports whether a new snapshot may replace the table's unread changes after a
-// migration. During a snapshot, no result has seen the table yet.
+// maySkipChanges reports whether a new snapshot may replace the table's unread changes without the
+// user's consent. During a snapshot, no result has seen the table yet.
 func (t *capture) maySkipChanges() bool {
 	return t.source.mirrors() && (!t.NeedsEveryChange || !t.at.hasAllRows())
 }
 
-// resnapshot schedules a new snapshot after maintenance that is too routine to stop a job for. It
-// always returns an error, which is errRestart on success.
+// resnapshot schedules a new snapshot if the table may skip changes. It always returns an error,
+// which is errRestart on success.
 func (f *feed) resnapshot(ctx context.Context, t *capture, why string) error {
 	if err := f.scheduleCopy(t, why); err != nil {
 		return err
@@ -406,7 +406,7 @@ func (f *feed) resnapshot(ctx context.Context, t *capture, why string) error {
 
 // scheduleCopy is resnapshot without the restart.
 func (f *feed) scheduleCopy(t *capture, why string) error {
-	if !t.source.mirrors() {
+	if !t.maySkipChanges() {
 		return t.incomplete("%s", why)
 	}
 	f.log.Warn("taking a new snapshot", "table", t.source.Table, "reason", why)

@@ -10,6 +10,7 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/plan"
+	"github.com/sabot-stream/sabot/internal/planner"
 )
 
 // The table of a mirror has no state but its position and its waiting rows. Another copy replaces both, so no
@@ -133,7 +134,7 @@ func (r *reporter) joinsCopy(n *plan.Node, recopied map[string]bool) bool {
 	}
 	for _, t := range r.plan.MirrorOf(n.Mirror.Name).Tables {
 		if n.QueriesTable(n.Mirror.Name, t) {
-			return recopied[t.Sink]
+			return recopied[t.Sink] && !planner.NeedsEveryChange(r.plan.Downstream(n))
 		}
 	}
 	return false

@@ -11,6 +11,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/control/request"
 	"github.com/sabot-stream/sabot/internal/plan"
+	"github.com/sabot-stream/sabot/internal/planner"
 )
 
 // repairs holds the requests of the owner that one attempt settles.
@@ -206,12 +207,20 @@ func (a *analysis) readAgain(n *plan.Node, keys [][]string) {
 		return
 	}
 	at := connectors.Position(splits[0].Position)
-	switch c := impl.Capabilities().Capture; {
+	c, snapshot := impl.Capabilities().Capture, connectors.DistrustRows(impl, at)
+	next := snapshot
+	if c.Repair != nil && len(keys) > 0 {
+		next = c.Repair(at, keys) // It may fall back to a snapshot.
+	}
+	switch {
 	case c.ChangesOnly || c.InsertsOnly: // it would repeat rows, or skip changes
-	case c.Repair != nil && len(keys) > 0:
-		splits[0].Position = string(c.Repair(at, keys))
+	case next != snapshot:
+		splits[0].Position = string(next)
+	case !n.IsMirrored() && planner.NeedsEveryChange(a.Plan.Downstream(n)):
+		a.thenNotice("The repair omits the queries of table %q, because a new snapshot would skip changes that they "+
+			"need. To accept that, start the job with --resnapshot %s.", n.Mirror.Table, n.Mirror.Name)
 	default:
-		splits[0].Position = string(connectors.DistrustRows(impl, at))
+		splits[0].Position = string(snapshot)
 		if !n.IsMirrored() {
 			a.Manifest.Copying = checkpoint.WithCopy(a.Manifest.Copying, n.Name)
 		}

@@ -1,13 +1,18 @@
 package mirrors
 
 import (
+	"context"
 	"fmt"
 	"regexp"
 	"testing"
 
 	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/base/clock"
+	"github.com/sabot-stream/sabot/internal/control/request"
 	"github.com/sabot-stream/sabot/internal/testutil/mysqltest"
 	"github.com/sabot-stream/sabot/internal/testutil/servertest"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 // migrated is a job over the table a of PostgreSQL or MySQL.
@@ -133,4 +138,70 @@ func TestMigrationsThatNeedConsent(t *testing.T) {
 			run(t, m, "connector = 'mysql'", db.URL)
 		})
 	}
+}
+
+// Routine maintenance causes a new snapshot too, which must not shorten a history unasked.
+func TestSnapshotsThatNeedConsent(t *testing.T) {
+	tier.Integration(t)
+	t.Parallel()
+	const history = "v as select max(x) from changes(a)"
+	start := func(t *testing.T, server string, options *string, setup ...string) *migrated {
+		m := &migrated{mirrorRig: *newRigOn(t, server)}
+		m.exec = m.mirrorRig.exec
+		m.define(t, func() string {
+			return fmt.Sprintf("create table a with (connector = '%s', url = '%s', table = 'a', %s);", server, m.url, *options)
+		})
+		m.exec(setup...)
+		return m
+	}
+	t.Run("partition", func(t *testing.T) {
+		m := start(t, "postgres", new("create = true"), createMigrated+" partition by list (id)",
+			"create table a1 partition of a for values in (1)", "insert into a values (1, 1)")
+		m.runWith(history)
+		m.exec("create table a2 partition of a for values in (2)", "insert into a values (2, 0)", "drop table a2",
+			"update a set x = 9", "update a set x = 3")
+		m.stopsUntilResnapshot("table meters.v", "1", "3")
+	})
+	t.Run("zero dates", func(t *testing.T) {
+		options := "zero_dates = 'invalid'"
+		m := start(t, "mysql", &options, "create table a (id int primary key, x int, d date)", "set sql_mode = ''",
+			"insert into a values (1, 1, null), (2, 0, '0000-00-00')")
+		m.runWith(history + " where d is null")
+		m.exec("update a set x = 9", "update a set x = 3")
+		options = "zero_dates = 'null'"
+		m.stopsUntilResnapshot("table meters.v", "1", "3")
+	})
+}
+
+// A new copy for the destination of a mirror does not extend to a log of that table, which would then
+// show a delete and another insert for each row.
+func TestCopyForDestinationSkipsNoChanges(t *testing.T) {
+	tier.Integration(t)
+	t.Parallel()
+	r := newRigOn(t, "postgres")
+	r.exec("create table a (id int primary key, x int, other int)", "insert into a values (1, 1)")
+	r.more = fmt.Sprintf(`create table log with (connector = 'postgres', url = '%s', table = 'log', create = true,
+		changes = true); insert into log select x from shop.a;`, r.to.URL)
+	expectLogged := func(want int64) {
+		t.Helper()
+		r.run()
+		if got := r.to.Int("select count(*) from log"); got != want {
+			t.Errorf("the log has %d rows, want %d", got, want)
+		}
+	}
+	expectLogged(1)
+	r.exec("insert into a values (2, 2)", "alter table a alter other type text")
+	expectLogged(2)
+
+	r.exec("insert into a values (3, 3)")
+	repair := request.Request{Run: r.Manifest().Run}
+	repair.RepairRows = []request.Rows{{Source: r.table("public.a").Source}}
+	store := &checkpoint.Store{Bucket: r.Bucket, Paths: checkpoint.NewPaths("meters"), Clock: clock.Real()}
+	newest := func(context.Context) (*pb.Manifest, error) { return r.Manifest(), nil }
+	if _, err := request.Owner.Submit(r.Ctx, store, newest, repair); err != nil {
+		t.Fatal(err)
+	}
+	expectLogged(3)
+	r.run("shop")
+	expectLogged(9)
 }
