@@ -69,6 +69,8 @@ const (
 	FirstCopy CopyKind = iota
 	// ReplacingCopy removes earlier rows before it returns them again, so it holds all of their readers.
 	ReplacingCopy
+	// TruncatingCopy is a ReplacingCopy that has yet to begin: the table's next row is an OpTruncate.
+	TruncatingCopy
 	// RefreshingCopy keeps the rows a state of the table. Only the readers of new columns wait for it.
 	RefreshingCopy
 )
@@ -112,8 +114,13 @@ type CapturedTable struct {
 	// first empty.
 	NeedsTimes bool
 	// NeedsEveryChange is set if a result depends on more than the table's current rows. A new snapshot
-	// skips the unread changes, so the reader returns a ChangeError instead of following a migration.
+	// skips the unread changes, so the reader returns a ChangeError instead of taking one unasked.
 	NeedsEveryChange bool
+	// Clear asks the engine to retract the table's rows while it reads the log, and reports whether
+	// the copy may begin. Once a reader has delivered a position with TruncatingCopy, it should poll
+	// Clear, because the other tables would wait for the OpTruncate. Any goroutine may call it. It
+	// may be nil.
+	Clear func() bool
 	// State is the reader's durable store for this table. It is nil if the caller commits no positions.
 	State State
 }

@@ -28,7 +28,7 @@ const (
 // transactions, when the log has been read to its end.
 func (f *feed) advanceReads(ctx context.Context) error {
 	for _, t := range f.tables {
-		if t.at.Phase == waiting && !t.stale {
+		if t.at.Phase == waiting && !t.stale && f.isCleared(t) {
 			if err := f.beginCopy(ctx, t); err != nil {
 				return err
 			}
@@ -56,6 +56,15 @@ func (f *feed) advanceReads(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// isCleared reports whether the copy of a table can begin without delaying the other tables.
+func (f *feed) isCleared(t *table) bool {
+	isComplete := func(other *table) bool { return other.at.Phase == complete }
+	if t.Clear == nil || !t.at.awaitsTruncation() || !slices.ContainsFunc(f.tables, isComplete) {
+		return true
+	}
+	return t.Clear()
 }
 
 func (f *feed) startWave(ctx context.Context, t *table) error {

@@ -88,6 +88,9 @@ type progress struct {
 	CreatedBy int64 `json:"created_by,omitempty"`
 }
 
+// awaitsTruncation reports whether the table's next row is the truncation of a new copy.
+func (p *progress) awaitsTruncation() bool { return p.Phase == waiting && p.Resync && p.Truncate }
+
 // staleRow names a row that must be read again.
 type staleRow struct {
 	Relation int      `json:"relation,omitempty"` // as in tracking.relations
@@ -151,6 +154,8 @@ func isCopying(at connectors.Position) bool {
 // copyKind implements connectors.Capture.CopyKind.
 func copyKind(at connectors.Position) connectors.CopyKind {
 	switch p, err := decodePosition(at); {
+	case err == nil && p.Table.awaitsTruncation():
+		return connectors.TruncatingCopy
 	case err != nil, p.Table.Resync:
 		return connectors.ReplacingCopy
 	case p.Table.Refresh != nil:

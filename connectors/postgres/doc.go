@@ -27,7 +27,8 @@
 //
 // If a copy delays tables that are already complete, it ends its session every few seconds, and at a
 // probe, to let those tables advance. The log also continues while a snapshot waits for open
-// transactions, and while a locked table is postponed; see postpone.go.
+// transactions, while a locked table is postponed, and while the engine retracts the rows that a
+// copy replaces; see postpone.go.
 //
 // The server computes the generated columns that the log lacks, or reads them from the table; see
 // generated.go.

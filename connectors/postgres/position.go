@@ -115,6 +115,8 @@ func isCopying(at connectors.Position) bool {
 // copyKind implements connectors.Capture.CopyKind.
 func copyKind(at connectors.Position) connectors.CopyKind {
 	switch p, err := decodePosition(at); {
+	case err == nil && p.awaitsTruncation():
+		return connectors.TruncatingCopy
 	case err != nil, p.Resync, p.Repair.hasBounds():
 		return connectors.ReplacingCopy
 	case p.Refresh:
@@ -143,6 +145,9 @@ func (e *positionEncoder) encode(p *position, shared string) connectors.Position
 
 // recopy is the position at which a table is truncated and copied again.
 func recopy() position { return position{Copying: true, Truncate: true, Resync: true} }
+
+// awaitsTruncation reports whether the table's next row is the truncation of a new snapshot.
+func (p position) awaitsTruncation() bool { return p.Resync && p.Truncate && p.Copied == 0 }
 
 // follows reports whether some of the table's rows depend on the log from LSN on.
 func (p position) follows() bool { return p.hasAllRows() || p.After != nil }

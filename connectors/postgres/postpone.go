@@ -54,11 +54,22 @@ func (f *feed) postponeAll(tables []*capture, err error) error {
 	return nil
 }
 
+// isDue reports whether the copy of a table may begin or continue.
+func (t *capture) isDue(othersFollow bool) bool {
+	if !t.at.Copying || wall.Now().Before(t.postponed.until) {
+		return false
+	}
+	if othersFollow && t.Clear != nil && t.delivered.awaitsTruncation() {
+		return t.Clear()
+	}
+	return true
+}
+
 // markDue selects the tables that a session copies, and reports whether there are any.
 func (f *feed) markDue() (found bool) {
-	now := wall.Now()
+	othersFollow := len(f.followingTables()) > 0
 	for _, t := range f.tables {
-		t.due = t.at.Copying && !now.Before(t.postponed.until)
+		t.due = t.isDue(othersFollow)
 		found = found || t.due
 	}
 	return found
@@ -72,10 +83,12 @@ func (f *feed) dueTables() []*capture {
 func (f *feed) followUntilDue(ctx context.Context) error {
 	var next *postponement
 	var outage *connectors.Outage
+	var waiting []*capture
 	for _, t := range f.tables {
 		if !t.at.Copying {
 			continue
 		}
+		waiting = append(waiting, t)
 		if next == nil || t.postponed.until.Before(next.until) {
 			next = &t.postponed
 		}
@@ -88,14 +101,12 @@ func (f *feed) followUntilDue(ctx context.Context) error {
 	if next == nil {
 		return f.follow(ctx, nil, nil)
 	}
-	wait := next.until.Sub(wall.Now())
 	var err error
 	if len(f.publications(true)) == 0 { // no table depends on the log
-		err = wall.Sleep(ctx, wait)
+		err = wall.Sleep(ctx, next.until.Sub(wall.Now()))
 	} else {
-		due := make(chan struct{})
-		defer time.AfterFunc(wait, func() { close(due) }).Stop()
-		err = f.follow(ctx, nil, due)
+		isDue := func(t *capture) bool { return t.isDue(true) }
+		err = f.follow(ctx, nil, func() bool { return slices.ContainsFunc(waiting, isDue) })
 	}
 	if err != nil {
 		return err

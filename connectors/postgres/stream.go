@@ -33,7 +33,8 @@ var errCaughtUp = errors.New("the log has reached the snapshot")
 type logStream struct {
 	*feed
 	snapshot  *pendingSnapshot // at which it stops; may be nil
-	interrupt <-chan struct{}
+	interrupt func() bool      // may be nil
+	backlog   lsn              // the end of the log when the stream began
 
 	// A message must not cost time for each table, so these select the tables that it concerns.
 	following map[uint32][]*capture // by OID
@@ -60,14 +61,15 @@ type logStream struct {
 	verifiedTime int64
 }
 
-// follow reads the log, up to a snapshot unless that is nil. Once interrupt is closed, it stops
+// follow reads the log, up to a snapshot unless that is nil. Once interrupt returns true, it stops
 // between two transactions.
-func (f *feed) follow(ctx context.Context, snapshot *pendingSnapshot, interrupt <-chan struct{}) (err error) {
+func (f *feed) follow(ctx context.Context, snapshot *pendingSnapshot, interrupt func() bool) (err error) {
 	s := &logStream{feed: f, snapshot: snapshot, interrupt: interrupt, streamed: checksum(f.publications(true))}
 	if err := s.verifyAll(ctx); err != nil {
 		return err
 	}
 	s.indexTables()
+	s.backlog = s.verified
 	conn, err := f.acquireSlot(ctx)
 	if err != nil {
 		return err
@@ -384,10 +386,13 @@ func (s *logStream) advance(ctx context.Context, at lsn) error {
 	if s.lsn = max(s.lsn, at); stopAt != 0 && s.lsn >= stopAt {
 		return errCaughtUp
 	}
-	select {
-	case <-s.interrupt:
+	// The next session would make the server decode the backlog again, such as a table's rewrite.
+	if s.interrupt != nil && s.lsn >= s.backlog && s.interrupt() {
+		if err := s.flush(ctx); err != nil {
+			return err
+		}
+		s.answerProbe()
 		return errCaughtUp
-	default:
 	}
 	// Chunks end between transactions where they can, because only there can a checkpoint follow.
 	completesTransaction := s.partial && !s.inTransaction()

@@ -51,7 +51,9 @@ func (l *sourceLane) openLogs() error {
 		var tables []connectors.CapturedTable
 		for _, s := range c.splits {
 			s.state = l.newReaderState(s)
-			tables = append(tables, s.capturedTable())
+			t := s.capturedTable()
+			t.Clear = l.clearFunc(s)
+			tables = append(tables, t)
 		}
 		req := connectors.LogRequest{Env: l.request.Env, Tables: tables}
 		req.MaxRows, req.Pace = pacerOf(c.splits).limits(l.request.MaxRows)
@@ -131,7 +133,8 @@ func (s *activeSplit) owesRows() bool {
 // holdsSinks reports whether sinks must wait while the split is inSnapshot. The first plain copy of
 // a table may grow visibly.
 func (s *activeSplit) holdsSinks() bool {
-	return s.in.normalized() || (s.owesRows() && s.copyKind() == connectors.ReplacingCopy)
+	replacing := []connectors.CopyKind{connectors.TruncatingCopy, connectors.ReplacingCopy}
+	return s.in.normalized() || (s.owesRows() && slices.Contains(replacing, s.copyKind()))
 }
 
 // attachChanges turns the changes of a chunk into the last columns of its rows, if the source has changes.
@@ -249,9 +252,12 @@ func (l *sourceLane) readLog(ctx context.Context, c *changeLog) (err error) {
 		if !c.isTruncating {
 			at = s.in.timeOfTruncation(rows)
 		}
-		if c.isTruncating, err = s.in.to[0].(shuffleNode).Truncate(at); c.isTruncating || err != nil {
-			return err
+		if !s.clearing.isDone.Load() {
+			if c.isTruncating, err = s.in.to[0].(shuffleNode).Truncate(at); c.isTruncating || err != nil {
+				return err
+			}
 		}
+		s.clearing.reset()
 		rows.Release()
 		c.pending[i].Rows = nil
 	}
@@ -270,6 +276,11 @@ func (l *sourceLane) readLog(ctx context.Context, c *changeLog) (err error) {
 		s.publishStatus()
 	}
 	l.noteRead(c.splits, hasRecords)
+	for _, s := range c.splits {
+		if err := l.clearSome(s, hasRecords); err != nil {
+			return err
+		}
+	}
 	return nil
 }
 

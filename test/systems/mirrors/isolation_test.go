@@ -2,12 +2,14 @@ package mirrors
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/jackc/pgx/v5"
 
 	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/testutil/servertest"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/run"
@@ -214,4 +216,44 @@ func TestLostSlotFailsNoView(t *testing.T) {
 		t.Errorf("%s has failed: %s", failed[0].Name, failed[0].Failure.Error)
 	}
 	r.run("shop")
+}
+
+// The rows of a large table are retracted before its new copy begins, while the log advances.
+func TestReplacedRowsAreRetractedBesideTheLog(t *testing.T) {
+	db := servertest.StartPostgres(t).Database(t) // The lock delays the snapshots of all databases.
+	t.Parallel()
+	t.Cleanup(db.DropSlots)
+	const rows = 20_000
+	db.Exec("create table a (id int primary key, n int); create table z (id int primary key)",
+		fmt.Sprintf("insert into a select i, 1 from generate_series(1, %d) i", rows))
+	r := newOnDemandRig(t, fmt.Sprintf("connector = 'postgres', url = '%s', create = true", db.URL))
+	r.runWith("of_a as select sum(n) from a", "of_z as select sum(id) from z")
+	db.Exec("delete from a where id > 100", "alter table a alter n type int using n + 1")
+	other := db.For(t)
+	other.Exec("begin", "lock table a")
+	p := r.background(run.Run)
+	tier.Wait(t, "all rows to be retracted", func() bool {
+		isCleared := func(c *pb.OperatorCounts) bool { return c.RowsOut == 2*rows }
+		return slices.ContainsFunc(r.Manifest().GetOperators(), isCleared)
+	})
+	db.Exec("insert into z values (7)")
+	r.expect("set max_staleness = 0; table meters.of_z", "7")
+	r.expect("table meters.of_a", fmt.Sprint(rows))
+	p.Kill()
+	other.Exec("commit")
+	r.run()
+	r.expect("table meters.of_a", "200")
+}
+
+func TestLargeTableIsReplacedInMySQL(t *testing.T) {
+	tier.Integration(t)
+	t.Parallel()
+	r := newRigOn(t, "mysql")
+	r.fill("a", ", primary key (id)", 20_000)
+	r.fill("z", ", primary key (id)", 3)
+	r.define(t, func() string { return fmt.Sprintf("create mirror db from (connector = 'mysql', url = '%s');", r.url) })
+	r.runWith("of_a as select count(*) from a", "of_z as select count(*) from z")
+	r.hide("a", "delete from a where id > 100")
+	r.run("db." + r.schema + ".a")
+	r.expect("table meters.of_a", "100")
 }
