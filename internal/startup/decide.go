@@ -67,8 +67,9 @@ func resolveIntent(facts *Facts, intent Intent) (d Decision, err error) {
 	if hasEnded && !d.Intent.Drain && facts.Replay == nil {
 		return d, need{findReplay{}}
 	}
-	// A resnapshot would fail on damaged state. A recovery has just verified all of it.
-	if len(d.Intent.Resnapshot) > 0 && last.Recovery == nil {
+	// A resnapshot would fail on damaged state. A recovery has just verified all of it. A migration
+	// does not suggest damage, and all results would stand still while the state is read.
+	if len(d.Intent.Resnapshot) > 0 && last.Recovery == nil && d.Intent.remedied == nil {
 		if facts.Damage == nil {
 			return d, need{verifyState{}}
 		}

@@ -65,6 +65,14 @@ func TestViewsHaveNoRowsAfterARecoveryFromTheStart(t *testing.T) {
 	}
 }
 
+func TestAMigrationDoesNotReadAllState(t *testing.T) {
+	w := world{t: t, args: &datadriven.TestData{}, plan: newJob(t, ""), last: lastManifest(t, "running")}
+	got := details(w.decide("migration"))
+	if strings.Contains(got, "verify the state") || !strings.Contains(got, "new snapshot") {
+		t.Errorf("got the start\n%s", got)
+	}
+}
+
 // flagSets leaves out --fresh with --drain, which is rejected before a start.
 var flagSets = []string{
 	"", "--fresh", "--drain", "--allow-state-loss", "--resnapshot", "standby",
@@ -177,6 +185,9 @@ func (w *world) parse(text string) (f Intent) {
 			f.AllowStateLoss = true
 		case "--resnapshot":
 			f.Resnapshot = []string{"table"}
+		case "migration":
+			f.Resnapshot = []string{"table"}
+			f.remedied = []*pb.Rejection{{Operator: "table", Cause: pb.Rejection_CHANGED_TABLE}}
 		case "--resnapshot=files":
 			f.Resnapshot = []string{"files"}
 		case "--partitions=7":
