@@ -121,6 +121,10 @@ type CapturedTable struct {
 	// Clear, because the other tables would wait for the OpTruncate. Any goroutine may call it. It
 	// may be nil.
 	Clear func() bool
+	// PaceCopy counts some rows that a copy or a refresh has just read, and reports whether more would
+	// delay fresh reads. The reader should then pause the copy, but not the log, and poll with 0 rows.
+	// Any goroutine may call it. It may be nil.
+	PaceCopy func(rows int) (mustWait bool)
 	// State is the reader's durable store for this table. It is nil if the caller commits no positions.
 	State State
 }

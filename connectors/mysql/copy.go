@@ -27,6 +27,7 @@ const (
 // advanceReads applies the rows that reads have returned, and starts further reads. It must be called between
 // transactions, when the log has been read to its end.
 func (f *feed) advanceReads(ctx context.Context) error {
+	f.isPaused = false
 	for _, t := range f.tables {
 		if t.at.Phase == waiting && !t.stale && f.isCleared(t) {
 			if err := f.beginCopy(ctx, t); err != nil {
@@ -67,10 +68,15 @@ func (f *feed) isCleared(t *table) bool {
 	return t.Clear()
 }
 
+// pace calls PaceCopy if the table has it.
+func (t *table) pace(rows int) (mustWait bool) { return t.PaceCopy != nil && t.PaceCopy(rows) }
+
 func (f *feed) startWave(ctx context.Context, t *table) error {
 	switch {
 	case t.at.Phase == complete && len(t.at.Repairs) > 0:
 		return f.startRepair(ctx, t)
+	case t.pace(0):
+		f.isPaused = true
 	case t.at.Refresh != nil:
 		return f.startRefresh(ctx, t)
 	case t.at.Phase != copying: // there is nothing to read
@@ -205,6 +211,7 @@ func (f *feed) applyChunk(ctx context.Context, t *table, keys *keyRange, b rowBa
 	}
 	t.rowBytes, f.moved = max(1, b.bytes/max(1, len(b.rows))), true
 	t.chunks++
+	t.pace(len(b.rows))
 	at := slices.Index(t.at.Ranges, keys)
 	switch {
 	case !b.more:

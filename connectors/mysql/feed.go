@@ -62,6 +62,7 @@ type feed struct {
 
 	links    links
 	nextCopy int           // the index of the table whose turn it is
+	isPaused bool          // the engine has no room for the next chunk of some copy
 	wake     chan struct{} // see signal
 	signaled atomic.Bool
 

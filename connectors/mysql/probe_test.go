@@ -2,6 +2,7 @@ package mysql_test
 
 import (
 	"fmt"
+	"sync/atomic"
 	"testing"
 
 	"github.com/sabot-stream/sabot/connectors"
@@ -39,6 +40,38 @@ func TestProbeDoesNotWaitForALockedTable(t *testing.T) {
 			}
 		}
 		other.Exec("unlock tables")
+		f.expect()
+	})
+}
+
+// The log advances while the engine clears a table, and while it has no room for the copy.
+func TestCopyWaitsForTheEngine(t *testing.T) {
+	onBoth(t, func(t *testing.T, db *session) {
+		db.Exec("create table a (id int primary key)", "create table b like a", "insert into b values (1)")
+		f := follow(t, db, mysql.Source{}, "a", "b")
+		f.expect()
+		var isCleared, hasRoom atomic.Bool
+		a, b := f.tables[0], f.tables[1]
+		b.Clear, b.PaceCopy = isCleared.Load, func(int) bool { return !hasRoom.Load() }
+		b.Position = b.Source.Resnapshot(b.Position)
+		f.start()
+		expectRows := func(ofB int) {
+			t.Helper()
+			prober := f.reader.(connectors.EndProber)
+			for range 3 {
+				db.Exec(fmt.Sprintf("insert into a values (%d)", len(a.rows)))
+				prober.ProbeEnd()
+				must(t, f.readUntil("the end of the probe", prober.ReachedEnd))
+			}
+			if f.difference(a) != "" || len(b.rows) != ofB || !b.isCopying() {
+				t.Fatalf("a has %q, and b has %q at %s", a.lines(), b.lines(), b.Position)
+			}
+		}
+		expectRows(1)
+		isCleared.Store(true)
+		expectRows(0)
+		hasRoom.Store(true)
+		must(t, f.readUntil("the end of the copy", f.isIdle))
 		f.expect()
 	})
 }

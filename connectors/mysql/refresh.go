@@ -47,6 +47,7 @@ func (f *feed) startRefresh(ctx context.Context, t *table) error {
 			}
 		}
 		t.rowBytes, f.moved = max(1, b.bytes/max(1, len(b.rows))), true
+		t.pace(len(b.rows))
 		if !b.more {
 			t.at.Refresh = nil
 		}

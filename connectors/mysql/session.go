@@ -17,6 +17,9 @@ import (
 // has caught up.
 const pollInterval = time.Second
 
+// pausePoll is how often a paused copy checks whether it may continue.
+const pausePoll = 100 * time.Millisecond
+
 // newReader returns the reader for tables of one server. The first table provides the connection
 // settings.
 func newReader(req connectors.LogRequest) (*logfeed.Reader, error) {
@@ -159,6 +162,9 @@ func (f *feed) round(ctx context.Context) error {
 	if !f.caughtUp {
 		if err := f.advanceReads(ctx); err != nil {
 			return err
+		}
+		if f.isPaused {
+			defer time.AfterFunc(pausePoll, f.signal).Stop()
 		}
 		for _, t := range f.tables {
 			if at := t.trouble.retryAt; at.After(wall.Now()) && at.Before(next) {

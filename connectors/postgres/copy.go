@@ -20,6 +20,8 @@ const (
 	minMirrorTurn = 10 * time.Second
 	minProbedTurn = 250 * time.Millisecond
 	turnFactor    = 4
+	// pausePoll is how often a paused copy checks whether it may continue.
+	pausePoll = 10 * time.Millisecond
 )
 
 // copyTurn limits the time for which a copy keeps the log waiting.
@@ -41,17 +43,43 @@ func (f *feed) canTakeTurns(ctx context.Context) (can bool, err error) {
 	return can && !f.server.Standby, nil
 }
 
-// isOver reports whether the copy must let the log advance. It is called after each block.
+// takesTurns reports whether a copy delays complete tables, and can let them advance.
+func (f *feed) takesTurns(turn *copyTurn) bool {
+	isWhole := func(t *capture) bool { return t.at.hasAllRows() }
+	return turn.mayEnd && slices.ContainsFunc(f.tables, isWhole) && f.copying()
+}
+
+// yield is called after each block of a table, and returns errRestart if the turn is over. While the
+// engine has no room for the copy, it keeps the snapshot, unless a probe needs the log.
+func (f *feed) yield(ctx context.Context, t *capture, rows int, turn *copyTurn) error {
+	isPaced := t.PaceCopy != nil && t.at.Copying && f.takesTurns(turn)
+	if isPaced {
+		t.PaceCopy(rows)
+	}
+	for !f.isOver(turn) {
+		if !isPaced || !t.PaceCopy(0) {
+			return nil
+		}
+		if f.probes.Pending() != 0 {
+			break
+		}
+		if err := wall.Sleep(ctx, pausePoll); err != nil {
+			return err
+		}
+	}
+	return f.restart(ctx)
+}
+
+// isOver reports whether the copy must let the log advance.
 func (f *feed) isOver(turn *copyTurn) bool {
 	now := wall.Now()
 	if turn.firstBlock.IsZero() {
 		turn.firstBlock = now
 	}
 	setup, lasted := turn.firstBlock.Sub(turn.began), now.Sub(turn.firstBlock)
-	isWhole := func(t *capture) bool { return t.at.hasAllRows() }
-	servesQueries := func(t *capture) bool { return isWhole(t) && !t.source.takesUpserts() }
+	servesQueries := func(t *capture) bool { return t.at.hasAllRows() && !t.source.takesUpserts() }
 	switch {
-	case !turn.mayEnd, !slices.ContainsFunc(f.tables, isWhole), !f.copying():
+	case !f.takesTurns(turn):
 		return false
 	case f.probes.Pending() != 0, f.partial:
 		return lasted > max(minProbedTurn, setup)
@@ -152,8 +180,11 @@ func (f *feed) takeRanges(ctx context.Context, c *copier, tables []*capture, tur
 				if err := f.takeBlock(ctx, t, b); err != nil {
 					return t, err
 				}
-				if !t.at.Truncate && f.isOver(turn) {
-					return t, f.restart(ctx)
+				if t.at.Truncate { // Without a key, the copy would start over.
+					continue
+				}
+				if err := f.yield(ctx, t, b.rows, turn); err != nil {
+					return t, err
 				}
 			}
 			if r.err != nil {

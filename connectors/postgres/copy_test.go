@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -249,6 +250,38 @@ func TestProbeEndsATurn(t *testing.T) {
 	}
 	m.stop()
 	m.maxRows = 1000
+	m.expect()
+}
+
+// The log advances while the engine clears a table, and while it has no room for the copy.
+func TestCopyWaitsForTheEngine(t *testing.T) {
+	t.Parallel()
+	m := newMirrorRig(t, server.Get(t), "create table beat (id int primary key)",
+		"create table big (id int primary key); insert into big select generate_series(1, 2000)")
+	m.plan()
+	r := m.query("big", 1, true)
+	m.expect()
+	m.stop()
+	var isCleared atomic.Bool
+	r.Clear, r.PaceCopy = isCleared.Load, func(int) bool { return true }
+	r.Position = r.Source.Resnapshot(r.Position)
+	m.maxRows = 10
+	m.start()
+	m.probe(0)
+	m.probe(0)
+	if copyKind(r.Position) != connectors.TruncatingCopy {
+		t.Fatalf("the copy has begun: %s", r.Position)
+	}
+	isCleared.Store(true)
+	for r.copies == 0 {
+		m.probe(0)
+	}
+	m.probe(0)
+	if !r.copying() {
+		t.Error("the copy has not paused")
+	}
+	m.stop()
+	m.maxRows, r.PaceCopy = 1000, nil
 	m.expect()
 }
 

@@ -59,8 +59,8 @@ func normalizedColumns(n *plan.Node) []arrow.Field {
 // cachedRows is the number of rows that stay in the hash table at first. They fit into the CPU cache.
 const cachedRows = 1 << 13
 
-// truncateStep is the number of rows that a truncation retracts before it yields to checkpoints.
-const truncateStep = 4096
+// TruncateStep is the number of rows that a truncation retracts before it yields to checkpoints.
+const TruncateStep = 4096
 
 func newNormalize(n *operator.Node, lane operator.Lane) (*normalize, error) {
 	layout, err := layoutOf(n)
@@ -271,7 +271,7 @@ func (x *normalize) retract(slot uint32, invalid []connectors.Invalid, out opera
 	return x.emit(slot, -1, had, out)
 }
 
-// truncate retracts the next truncateStep rows, and reports to the source whether more may remain.
+// truncate retracts the next TruncateStep rows, and reports to the source whether more may remain.
 // The scan is not checkpointed: after a restart, the source repeats the truncation.
 func (x *normalize) truncate(b *batch.Batch, out operator.Collector) error {
 	if b.TruncateAt != nil {
@@ -288,7 +288,7 @@ func (x *normalize) truncate(b *batch.Batch, out operator.Collector) error {
 		return nil
 	}
 	x.keys.Recycle()
-	slots := x.scan.Next(truncateStep)
+	slots := x.scan.Next(TruncateStep)
 	if len(slots) == 0 {
 		x.scan = nil
 		if x.versions != nil {
@@ -311,6 +311,12 @@ func (x *normalize) truncate(b *batch.Batch, out operator.Collector) error {
 	}
 	b.Truncate <- x.scan != nil
 	return x.flush(out)
+}
+
+// IsTruncating reports whether an operator is in the middle of retracting all of its rows.
+func IsTruncating(op operator.Operator) bool {
+	x, ok := op.(*normalize)
+	return ok && x.scan != nil
 }
 
 func (x *normalize) emit(slot uint32, sign int8, invalid []connectors.Invalid, out operator.Collector) error {

@@ -45,7 +45,7 @@ func TestATruncationEndsOnce(t *testing.T) {
 		}
 		return <-reply
 	}
-	rows := make([]optest.Row, 2*truncateStep)
+	rows := make([]optest.Row, 2*TruncateStep)
 	for i := range rows {
 		rows[i].Vals = []any{int64(i), nil, connectors.OpInsert}
 	}

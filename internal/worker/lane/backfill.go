@@ -6,6 +6,7 @@ import (
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/operators/changelog"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 )
 
@@ -45,7 +46,7 @@ func (l *lane) replayed() (all []*pb.Backfill) {
 // backpressure and during a hold. If input is waiting, it takes at most half of the lane's time.
 func (l *keyedLane) backfill(hasInput bool) (stepped bool, err error) {
 	i := slices.IndexFunc(l.backfills, backfillNode.ready)
-	if i < 0 || l.backpressure.blocked() || l.snapshots.hold.Load() {
+	if i < 0 || l.backpressure.blocked() || l.snapshots.hold.Load() || l.backfills[i].pace.bulk.mustWait() {
 		return false, nil
 	}
 	began := l.clock.Now()
@@ -55,6 +56,9 @@ func (l *keyedLane) backfill(hasInput bool) (stepped bool, err error) {
 	n := l.backfills[i]
 	from := l.nodeNamed(n.of)
 	if from.imported != nil && from.imported.hasStep { // the barrier is about to arrive; see facts.Replay in package arrange
+		return false, nil
+	}
+	if changelog.IsTruncating(from.op) { // Each row that it replays would have to be retracted.
 		return false, nil
 	}
 	// The replay shows the state, which is ahead of the emitted rows while changes are buffered.

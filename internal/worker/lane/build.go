@@ -28,7 +28,7 @@ const inboxBytes = 2 * batch.MaxBytes
 func New(ctx context.Context, opt Options, manifest *pb.Manifest, group uint32) (*Set, error) {
 	s := &Set{
 		group:     group,
-		snapshots: newSnapshotter(opt.Hold, opt.Clock),
+		snapshots: newSnapshotter(opt.Hold, opt.Clock, opt.Notify),
 		progress:  newProgress(opt.Notify),
 	}
 	s.backpressure.memory = opt.Memory

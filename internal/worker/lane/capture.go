@@ -53,6 +53,10 @@ func (l *sourceLane) openLogs() error {
 			s.state = l.newReaderState(s)
 			t := s.capturedTable()
 			t.Clear = l.clearFunc(s)
+			s.bulk.bulkWindow = l.snapshots.bulk
+			if s.in.normalized() { // A plain copy defers no work to the barrier.
+				t.PaceCopy = s.bulk.pace
+			}
 			tables = append(tables, t)
 		}
 		req := connectors.LogRequest{Env: l.request.Env, Tables: tables}

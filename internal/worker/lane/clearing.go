@@ -7,6 +7,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/codec/changecodec"
+	"github.com/sabot-stream/sabot/internal/operators/changelog"
 )
 
 // A copy that replaces a table begins with a truncation, and the rest of the log would have to wait
@@ -67,7 +68,8 @@ func (l *sourceLane) clearSome(s *activeSplit, hasRecords bool) error {
 		return nil
 	}
 	began := l.clock.Now()
-	if hasRecords && began.Before(c.next) {
+	if s.bulk.mustWait() || (hasRecords && began.Before(c.next)) {
+		s.retry = began.Add(pollInterval)
 		return nil
 	}
 	var at []byte
@@ -84,6 +86,7 @@ func (l *sourceLane) clearSome(s *activeSplit, hasRecords bool) error {
 	c.next = now.Add(now.Sub(began))
 	c.isDone.Store(!more)
 	s.retry = time.Time{}
+	s.bulk.add(changelog.TruncateStep)
 	l.progress.worked()
 	return nil
 }

@@ -52,7 +52,7 @@ func newBufferingLane(op *flushCounter, sender *barrierLog) *keyedLane {
 			watermarks: []base.Time{base.NoTime},
 		},
 		inbox:     exchange.NewInbox([]int{1}, 8, 1<<20),
-		snapshots: newSnapshotter(false, clock.Real()),
+		snapshots: newSnapshotter(false, clock.Real(), nil),
 		wake:      make(chan struct{}, 1),
 	}
 	l.nodes = []*node{{scope: &l.scope, name: "op", op: op, watermark: base.NoTime}}

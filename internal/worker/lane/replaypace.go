@@ -27,14 +27,15 @@ type replayPace struct {
 	operator.Replayer
 	clock clock.Clock
 	calls *callPacer // sizes the steps instead if they lead to external calls; may be nil
+	bulk  bulkShare
 
 	rows    float64       // wanted in the next step
 	span    uint64        // of the next step
 	latency time.Duration // of a step with few rows
 }
 
-func newReplayPace(calls *callPacer, c clock.Clock) *replayPace {
-	return &replayPace{clock: c, calls: calls, rows: minStepRows, span: firstSpan}
+func newReplayPace(calls *callPacer, bulk *bulkWindow, c clock.Clock) *replayPace {
+	return &replayPace{clock: c, calls: calls, bulk: bulkShare{bulkWindow: bulk}, rows: minStepRows, span: firstSpan}
 }
 
 // Replay implements operator.Replayer.
@@ -51,6 +52,10 @@ func (p *replayPace) Replay(lo, hi uint64, out operator.Collector) (uint64, erro
 		mostGrowth = maxGrowth
 	} else {
 		p.resize(float64(step.rows), step.took)
+	}
+	p.bulk.add(int64(step.rows))
+	if limit, isEnforced := p.bulk.limit(); isEnforced {
+		p.rows = min(p.rows, float64(limit))
 	}
 	// The end of a partition may have cut the step short, and then says little about the next one.
 	if end < hi || float64(step.rows) > p.rows {

@@ -41,7 +41,7 @@ func TestBackfillStepsAreBoundedInTime(t *testing.T) {
 		"a slow bucket": {modelBackfill{perBatch: time.Second, perRow: 100}, 2 * time.Second, 50},
 	} {
 		m := &c.model
-		pace := newReplayPace(nil, m)
+		pace := newReplayPace(nil, newBulkWindow(m, nil), m)
 		pace.Replayer = m
 		steps, longest := 0, time.Duration(0)
 		for at := uint64(0); at < checkpoint.HashSpace; steps++ {

@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base"
 )
@@ -59,6 +60,9 @@ func (p *probe) begin(round uint64) {
 // BeginRound makes the lanes look for the end of their input. Without a call, they start in round
 // 1.
 func (s *Set) BeginRound(round uint64) {
+	if round > 1 && !checkpoint.InWaves(s.manifest.Load()) { // A task cannot ask for a checkpoint.
+		s.snapshots.bulk.noteSync()
+	}
 	for _, l := range s.sources {
 		l.rounds.requested.Store(round)
 		base.Signal(l.wake)

@@ -235,8 +235,10 @@ func (s *Set) Dirty() bool {
 		slices.ContainsFunc(s.sources, func(l *sourceLane) bool { return l.rounds.hasMoved.Load() })
 }
 
-// WantsSnapshot reports whether memory pressure or a full readWindow calls for an early snapshot.
-func (s *Set) WantsSnapshot() bool { return s.backpressure.wantsSnapshot() || s.progress.window.full() }
+// WantsSnapshot reports whether memory pressure or a full window calls for an early snapshot.
+func (s *Set) WantsSnapshot() bool {
+	return s.backpressure.wantsSnapshot() || s.progress.window.full() || s.snapshots.bulk.full()
+}
 
 // Rows returns the number of rows that the lanes have read from sources.
 func (s *Set) Rows() int64 { return s.progress.rows.Load() }

@@ -14,6 +14,7 @@ import (
 // then requests the barrier from the sources, and finally collects a part from every lane.
 type snapshotter struct {
 	clock      clock.Clock
+	bulk       *bulkWindow
 	lanes      int
 	timed      bool            // some operator is an operator.SnapshotTicker
 	buffering  []*keyedLane    // the lanes that buffer changes
@@ -33,14 +34,16 @@ type snapshotter struct {
 }
 
 // newSnapshotter returns a snapshotter whose lanes and wakes the caller must still set.
-func newSnapshotter(hold bool, clock clock.Clock) *snapshotter {
+func newSnapshotter(hold bool, clock clock.Clock, notify func()) *snapshotter {
 	c := &snapshotter{clock: clock, complete: make(chan *Snapshot, 1), next: make(chan struct{})}
+	c.bulk = newBulkWindow(clock, notify)
 	c.hold.Store(hold)
 	return c
 }
 
 // trigger implements Set.Trigger.
 func (c *snapshotter) trigger(n exchange.Snapshot, hold bool) {
+	c.bulk.trigger()
 	c.mu.Lock()
 	c.held = hold
 	if c.heard.IsZero() {
@@ -135,6 +138,7 @@ func (c *snapshotter) add(n exchange.Snapshot, p *part) {
 		if c.timed {
 			s.ClockUs = c.at.UnixMicro()
 		}
+		c.bulk.measure()
 		c.complete <- s
 		c.parts = nil
 	}

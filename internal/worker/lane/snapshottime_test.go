@@ -11,7 +11,7 @@ import (
 
 func TestTimeStandsStillUntilTheBarrier(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		snapshots, triggered := newSnapshotter(false, clock.Real()), time.Now()
+		snapshots, triggered := newSnapshotter(false, clock.Real(), nil), time.Now()
 		stopping := &node{op: struct {
 			operator.Operator
 			operator.SnapshotTicker

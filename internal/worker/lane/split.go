@@ -127,6 +127,7 @@ type activeSplit struct {
 	log      *changeLog         // reads a captured table in place of reader
 	state    *readerstate.Store // of that table
 	clearing clearing           // likewise
+	bulk     bulkShare          // likewise
 	assigned []assignedTimes    // by assigner
 	splitState
 	awaitsCopy bool // it owed rows when it last reached the end of its log

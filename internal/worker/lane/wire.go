@@ -215,7 +215,7 @@ func (b *builder) target(ctx context.Context, n *planner.Node, l *lane, to map[i
 	}
 	if len(unreplayed) > 0 {
 		of := b.opt.Graph.Nodes[spec.Inputs[0]]
-		pace := newReplayPace(b.pacer.of(n), l.meter.clock)
+		pace := newReplayPace(b.pacer.of(n), b.set.snapshots.bulk, l.meter.clock)
 		backfill := backfillNode{node, of.Spec.Name, of.StateOwner(), &b.set.manifest, b.gate, pace}
 		l.backfills = append(l.backfills, backfill)
 	}
