@@ -84,8 +84,10 @@ func (m *Machine) RequestSync(edit bool, now time.Time) (round uint64) {
 	}
 	round = r.begun + 1
 	r.wanted = round
-	if edit && m.end == nil {
-		m.beginRound(true)
+	// A long run need not finish its first round, during which copies still run at full speed.
+	skipsFirst := r.begun == 1 && m.set.UntilIdle == 0
+	if (edit || skipsFirst) && m.end == nil {
+		m.beginRound(edit)
 	}
 	m.advance(now)
 	return round

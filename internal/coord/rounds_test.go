@@ -73,6 +73,14 @@ func TestLaterRequestsShareTheNextRound(t *testing.T) {
 	r.wantSynced(3)
 }
 
+func TestSyncDoesNotWaitForTheFirstRound(t *testing.T) {
+	r := newRig(t)
+	r.register()
+	r.log = nil
+	r.sync(false)
+	r.want("round 2")
+}
+
 func TestMinIntervalSpacesSyncs(t *testing.T) {
 	r := newSyncRig(t)
 	r.m.set.MinInterval = 300 * time.Millisecond
