@@ -102,7 +102,11 @@ func (x *execution) submit(ctx context.Context, job storedJob, e *jobEdit) (clie
 			return change, x.requestsFailed(context.WithoutCancel(ctx), e.job, err)
 		}
 	}
+	w.noteSharedBuilds(job)
 	err = w.wait(ctx)
+	if undone, ok := errors.AsType[sharedBuildUndone](err); ok {
+		return x.submit(ctx, undone.job, e)
+	}
 	if err != nil && w.request.ID != "" && x.isCanceled(ctx) {
 		err = w.undo(ctx)
 	}
@@ -125,6 +129,7 @@ type editWaiter struct {
 	before  storedJob
 	change  clientview.Change // as applied to before
 	request request.Request   // zero if the statement only waits for the build of an equal one
+	shared  []string          // the ids of other requests whose builds it waits for
 
 	notified   string        // the last progress that the client has got
 	notifiedAt time.Duration // since the wait began
@@ -216,6 +221,10 @@ func (w *editWaiter) wait(ctx context.Context) error {
 		if err != nil {
 			return w.interrupted(w.inputFailed("job "+w.edit.job, err), progress)
 		}
+		if w.hasLostSharedBuild(job) {
+			return sharedBuildUndone{job}
+		}
+		w.noteSharedBuilds(job)
 		if progress = w.progress(job); progress == "" {
 			if builtAt.IsZero() {
 				builtAt = clock.Real().Now()
@@ -241,6 +250,37 @@ func (w *editWaiter) wait(ctx context.Context) error {
 			startSync()
 		}
 	}
+}
+
+// sharedBuildUndone ends the wait of a statement that changed nothing, because another client had
+// just made the same change. That change is now undone, so the statement must run again, as it would
+// in Postgres after a rollback.
+type sharedBuildUndone struct{ job storedJob }
+
+func (sharedBuildUndone) Error() string { return "the statement of another client has been undone" }
+
+// noteSharedBuilds remembers the requests of other clients that are building the statement's views.
+func (w *editWaiter) noteSharedBuilds(job storedJob) {
+	if !w.isSettled(job) { // The statement may yet replace these views.
+		return
+	}
+	isAwaited := func(view string) bool { return slices.Contains(w.change.Awaited, view) }
+	for _, u := range job.plan.Undos {
+		isKnown := u.Request == w.request.ID || slices.Contains(w.shared, u.Request)
+		if !isKnown && slices.ContainsFunc(u.Built, isAwaited) {
+			w.shared = append(w.shared, u.Request)
+		}
+	}
+}
+
+// hasLostSharedBuild reports whether the undo of another request has reverted the statement's views.
+func (w *editWaiter) hasLostSharedBuild(job storedJob) bool {
+	isUndone := func(id string) bool { return request.RefusalOf(request.Clients.OutcomeOf(job.manifest, id)) != nil }
+	if w.refusal(job) != nil || !slices.ContainsFunc(w.shared, isUndone) {
+		return false
+	}
+	change, refusal := job.apply(w.edit)
+	return refusal == nil && len(change.Touched) > 0
 }
 
 // unfinishedBuild implements fresh.Options.Awaits.

@@ -2,15 +2,20 @@ package clientviews
 
 import (
 	"context"
+	"log/slog"
+	"net"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/sabot-stream/sabot"
+
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/sql/server"
 	"github.com/sabot-stream/sabot/internal/sql/session"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/view"
@@ -26,6 +31,8 @@ func startSlowShop(t *testing.T) *shop {
 	return s
 }
 
+const slowView = "create or replace materialized view shop.v as select count(*) from clicks"
+
 // slowBuild is a statement that waits for the build of the view v over all clicks.
 type slowBuild struct {
 	notice atomic.Pointer[string] // the last one
@@ -38,8 +45,7 @@ func (s *shop) beginSlowBuild() *slowBuild {
 	ctx, cancel := context.WithCancel(s.Context())
 	done := make(chan error)
 	go func() {
-		done <- sess.Run(ctx, "test", "create or replace materialized view shop.v as select count(*) from clicks",
-			session.CSV(&strings.Builder{}))
+		done <- sess.Run(ctx, "test", slowView, session.CSV(&strings.Builder{}))
 	}()
 	b.cancel = sync.OnceValue(func() error {
 		cancel()
@@ -145,4 +151,63 @@ func TestAFollowerSkipsTheCheckpointsAtWhichAViewWasBehind(t *testing.T) {
 	if err != nil || len(whole) != 1 || whole[0] <= behind.Last {
 		t.Errorf("got the whole checkpoints %v and the error %v, want one after %d", whole, err, behind.Last)
 	}
+}
+
+// dial connects through the Postgres protocol.
+func (s *shop) dial(onNotice pgconn.NoticeHandler) *pgconn.PgConn {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		s.Fatal(err)
+	}
+	var serving sync.WaitGroup
+	s.Cleanup(serving.Wait)
+	serving.Go(func() {
+		options := server.Options{Connections: 1, Log: slog.New(slog.DiscardHandler)}
+		if err := server.Serve(s.Context(), l, s.db, options); err != nil {
+			s.Error(err)
+		}
+	})
+	config, err := pgconn.ParseConfig("postgres://ann@" + l.Addr().String() + "/shop?sslmode=disable")
+	if err != nil {
+		s.Fatal(err)
+	}
+	config.OnNotice = onNotice
+	conn, err := pgconn.ConnectConfig(s.Context(), config)
+	if err != nil {
+		s.Fatal(err)
+	}
+	s.Cleanup(func() { conn.Conn().Close() })
+	return conn
+}
+
+// The second client uses the wire protocol. It gets notices while its statement is running, and only
+// its own cancel request ends that statement.
+func TestASecondClientOutlastsACancellation(t *testing.T) {
+	s := startSlowShop(t)
+	first := s.beginSlowBuild()
+	canceled := s.plan().Undos[0].Request
+	var notice atomic.Pointer[pgconn.Notice]
+	conn := s.dial(func(_ *pgconn.PgConn, n *pgconn.Notice) { notice.Store(n) })
+	done := make(chan error, 1)
+	go func() { done <- conn.Exec(s.Context(), slowView).Close() }()
+	s.await("a notice arrives", func() bool { return notice.Load() != nil })
+	if n := notice.Load(); n.Severity != "NOTICE" || !strings.Contains(n.Message, "it is building v (") {
+		t.Errorf("got the notice %+v", n)
+	}
+
+	first.cancel()
+	s.await("the view is built for the second client", func() bool {
+		if len(done) > 0 {
+			t.Fatalf("its statement has ended with %v", <-done)
+		}
+		undos := s.plan().Undos
+		return len(undos) == 1 && undos[0].Request != canceled
+	})
+	if err := conn.CancelRequest(s.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if err := <-done; err == nil || !strings.Contains(err.Error(), "57014") {
+		t.Errorf("got %v, want a canceled statement", err)
+	}
+	s.await("the view is gone", func() bool { return s.idOf("v") == 0 })
 }
