@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"math/rand/v2"
+	"os"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -77,6 +78,11 @@ func (o Application) Bench(ctx context.Context, w io.Writer) (err error) {
 	if err != nil {
 		return fmt.Errorf("start the job: %w", err)
 	}
+	// By default, a job on S3 has a disk cache.
+	if j.cacheDir, err = os.MkdirTemp("", "sabot-app-"); err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, os.RemoveAll(j.cacheDir)) }()
 	stop, err := j.runContinuously(ctx)
 	if err != nil {
 		return err

@@ -31,6 +31,7 @@ type job struct {
 	script   string
 	database string
 	bucket   objstore.Bucket
+	cacheDir string // empty: no disk cache
 }
 
 // shared makes a bucket in memory need a lease, like S3.
@@ -52,7 +53,11 @@ func (j *job) build() *sabot.Job {
 }
 
 func (j *job) options() run.Options {
-	return run.Options{Store: j.bucket, Lanes: 1, CacheSize: -1}
+	o := run.Options{Store: j.bucket, Lanes: 1, CacheDir: j.cacheDir}
+	if j.cacheDir == "" {
+		o.CacheSize = -1
+	}
+	return o
 }
 
 // runContinuously runs the job as a long-lived process.
