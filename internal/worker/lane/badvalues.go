@@ -72,7 +72,7 @@ func (l *sourceLane) newRouter(ctx context.Context, g *planner.Graph, in *source
 	return r
 }
 
-// restrict disconnects all but some branches from a source, until the returned function is called.
+// restrict connects a source only to the given branches, until the returned function is called.
 func (l *sourceLane) restrict(in *sourceInput, only []*planner.Branch) (restore func()) {
 	isReached := map[*planner.Node]bool{}
 	targetsOf := map[*planner.Node]*[]target{in.router.source: &in.to}

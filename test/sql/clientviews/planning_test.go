@@ -45,7 +45,7 @@ func TestOnlyAnEditDecodesAPlan(t *testing.T) {
 
 func TestAStatementBindsOnlyWhatItChanges(t *testing.T) {
 	c := startShop(t, takesViews+ownView).connect()
-	c.want("table shop.total", "60") // a run without progress would be planned anew
+	c.want("table shop.total", "60") // a run without progress would be planned again
 	for _, step := range []struct {
 		statement string
 		binds     int64
