@@ -68,7 +68,11 @@ func TestARebuiltViewMovesToNewerArrangements(t *testing.T) {
 			w.step(r)
 			w.expectState(3, 1)
 			w.rebuild(r, "first", "second")
-			w.expectState(2, 1)
+			if facts == "log" { // Views that read other columns of a stream reject other records.
+				w.expectState(3, 1)
+			} else {
+				w.expectState(2, 1)
+			}
 		})
 	}
 }
