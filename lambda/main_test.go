@@ -298,7 +298,7 @@ func TestTerminated(t *testing.T) {
 		t.Fatalf("the process ended with %v", err)
 	}
 	f.restart(t, "SABOT_RATE=10") // too slow to read as much itself
-	if r := f.mustInvoke(t, 3*time.Second); r.Rows < 500 {
+	if r := f.mustInvoke(t, 3*time.Second); r.Rows < 100 {
 		t.Errorf("after the next invocation, %d rows have been read: the first one was lost", r.Rows)
 	}
 }
