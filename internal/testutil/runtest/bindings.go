@@ -21,7 +21,8 @@ import (
 func CheckBindings(t testing.TB, job *sabot.Job, bucket objstore.Bucket) {
 	t.Helper()
 	check := func(err error) {
-		if t.Helper(); err != nil {
+		t.Helper()
+		if err != nil {
 			t.Fatal(err)
 		}
 	}
