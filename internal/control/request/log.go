@@ -170,9 +170,11 @@ func unlessRemoving(newest ReadManifest) ReadManifest {
 	}
 }
 
-// update replaces the log with the result of change, unless that is nil.
+// update replaces the log with the result of change, unless that is nil. change must be idempotent,
+// because it is called again after a write whose effect is unknown.
 func (l Log) update(ctx context.Context, store *checkpoint.Store, newest ReadManifest,
 	change func(tail []Request, manifest *pb.Manifest) []Request) error {
+	failures := 0 // Lost races do not count, because each means that another sender has succeeded.
 	for attempt := 0; ; attempt++ {
 		// Read the log first. The manifest has then settled all requests that others have removed.
 		all, version, err := l.read(ctx, store)
@@ -195,9 +197,9 @@ func (l Log) update(ctx context.Context, store *checkpoint.Store, newest ReadMan
 		if err == nil {
 			return nil
 		}
-		isTransient := base.KindOf(err) == base.Retry || errors.Is(err, objstore.ErrConflict)
-		mayRetry := errors.Is(err, objstore.ErrPrecondition) || (isTransient && attempt < maxTransientAttempts)
-		if !mayRetry {
+		if objstore.IsTransient(err) && failures < maxTransientAttempts {
+			failures++
+		} else if !errors.Is(err, objstore.ErrPrecondition) {
 			return fmt.Errorf("store the request: %w", err)
 		}
 		if err := store.Clock.Sleep(ctx, min(time.Duration(attempt)*5*time.Millisecond, time.Second)); err != nil {

@@ -180,7 +180,8 @@ func (s Store) Submit(ctx context.Context) (requests uint64, err error) {
 	if err != nil {
 		return 0, err
 	}
-	for {
+	const maxFailures = 10
+	for failures := 0; ; {
 		requested, n, err := s.Progress(ctx)
 		files = slices.DeleteFunc(files, func(file string) bool {
 			_, taken := requested[file]
@@ -195,7 +196,9 @@ func (s Store) Submit(ctx context.Context) (requests uint64, err error) {
 		if err == nil {
 			return n + 1, nil
 		}
-		if !errors.Is(err, objstore.ErrPrecondition) && !errors.Is(err, objstore.ErrConflict) {
+		if objstore.IsTransient(err) && failures < maxFailures { // Progress shows whether it took effect.
+			failures++
+		} else if !errors.Is(err, objstore.ErrPrecondition) {
 			return 0, fmt.Errorf("request the replay: %w", err)
 		}
 	}

@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/testutil/fault"
+	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/mem"
 )
 
@@ -17,6 +19,12 @@ func TestListingFollowsTheManifest(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+	s.Bucket = fault.Wrap(s.Bucket, func(call fault.Call) (f fault.Fault) {
+		if call.Op == fault.PutIf {
+			f.After = objstore.ErrAmbiguous
+		}
+		return f
+	})
 	for range 2 {
 		if n, err := s.Submit(t.Context()); n != 1 || err != nil {
 			t.Fatalf("got %d requests and the error %v, want one request", n, err)
