@@ -368,6 +368,9 @@ func (b *builder) lane(ctx context.Context, st *planner.Stage, i int) error {
 	if err := b.connect(st, &l.lane); err != nil {
 		return err
 	}
+	if err := b.importTables(st, &l.lane); err != nil {
+		return err
+	}
 	l.open = func() error { return b.openOperators(ctx, st, l) }
 	if !b.mayBeDormant(st, l) {
 		return l.open()

@@ -35,6 +35,8 @@ func isPassive(n *plan.Node) bool {
 	case plan.KindFilter, plan.KindProject, plan.KindTrim, plan.KindUnion, plan.KindUnnest, plan.KindKeyBy,
 		plan.KindBackfill, plan.KindIndex:
 		return true
+	case plan.KindCarry, plan.KindChangedKeys, plan.KindReferrers, plan.KindFacts, plan.KindDeltaJoin, plan.KindJoined:
+		return true // see activateForImports
 	case plan.KindJoin, plan.KindOver:
 		return n.TTL == 0 && !n.JoinsCurrentRows()
 	case plan.KindTop:
@@ -57,6 +59,17 @@ func (l *keyedLane) activate() error {
 	}
 	l.dormant.Store(false)
 	return l.announce()
+}
+
+// activateForImports activates a lane at a barrier if an index that it reads has changed. Such
+// changes are input too, but do not pass the inbox.
+func (l *keyedLane) activateForImports() error {
+	for _, t := range l.imports {
+		if l.dormant.Load() && t.hasChanged() {
+			return l.activate()
+		}
+	}
+	return nil
 }
 
 // operatorTimes returns lane.times to any goroutine.

@@ -76,7 +76,7 @@ func (t *exportedTable) spills() ([]objstate.Ref, exchange.Snapshot) {
 // importedTable implements operator.ImportedTable.
 type importedTable struct {
 	lane   *lane
-	store  *objstate.Store
+	store  *objstate.Store // nil until the operator opens
 	owner  *planner.Node
 	strict []string
 	// owners has the lanes that own its keys. It is empty in a task of a later wave.
@@ -89,15 +89,27 @@ type importedTable struct {
 	lastSpills []objstate.Ref
 }
 
-// importedTable returns the table that a node reads in a lane, or nil if it reads none. The lanes of earlier
-// stages must have been wired.
-func (b *builder) importedTable(n *planner.Node, l *lane, store *objstate.Store) (*importedTable, error) {
-	if n.Spec.Delta == nil {
-		return nil, nil
+// importTables sets lane.imports. The lanes of earlier stages must have been wired, and not started.
+func (b *builder) importTables(st *planner.Stage, l *lane) (err error) {
+	for _, n := range st.Nodes {
+		if n.Spec.Delta == nil {
+			continue
+		}
+		if l.imports == nil {
+			l.imports = map[*planner.Node]*importedTable{}
+		}
+		if l.imports[n], err = b.importedTable(n, l); err != nil {
+			return InOperator(n.Spec.Name, err)
+		}
 	}
+	return nil
+}
+
+// importedTable returns the table that an operator of a delta join reads in a lane.
+func (b *builder) importedTable(n *planner.Node, l *lane) (*importedTable, error) {
 	g := b.opt.Graph
 	imported := g.Plan.Imported(n.Spec)
-	t := &importedTable{lane: l, store: store, owner: g.Nodes[imported.ID]}
+	t := &importedTable{lane: l, owner: g.Nodes[imported.ID]}
 	var spec *plan.Node
 	for spec = n.Spec; spec.Kind != plan.KindImport; {
 		spec = g.Plan.Nodes[spec.Inputs[0]]

@@ -108,6 +108,9 @@ func (l *keyedLane) announce() error {
 func (l *keyedLane) take(ev exchange.Event) error {
 	if ev.Barrier != 0 {
 		l.rowsAhead = 0
+		if err := l.activateForImports(); err != nil {
+			return err
+		}
 		// Neither a spill nor the step of an imported table needs input.
 		if l.idle.Load() && len(l.spilled.segments) == 0 && !l.hasStepToEmit() {
 			return l.skip(ev.Barrier, ev.Partial)

@@ -41,6 +41,7 @@ type lane struct {
 	// and states only afterwards.
 	dormant  *atomic.Bool
 	shuffles map[*planner.Node]target
+	imports  map[*planner.Node]*importedTable
 
 	heldInputs map[*node]*heldInput // of the joins with the current rows of a table
 

@@ -155,11 +155,9 @@ func (b *builder) target(ctx context.Context, n *planner.Node, l *lane, to map[i
 		return instant
 	}
 	progressed := func() { b.set.progress.spills.Add(1) } // a snapshot that waits for calls is slow, not stuck
-	if node.imported, err = b.importedTable(n, l, state.Store); err != nil {
-		return fail(err)
-	}
 	var imported operator.ImportedTable
-	if node.imported != nil {
+	if node.imported = l.imports[n]; node.imported != nil {
+		node.imported.store = state.Store
 		imported, l.importers = node.imported, append(l.importers, node)
 	}
 	node.chargesOutput = b.opt.Guard != nil && spec.Kind == plan.KindProject

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"reflect"
 	"runtime/debug"
+	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -108,6 +109,30 @@ func TestALaneOpensAtItsFirstInput(t *testing.T) {
 	if opened != 1 {
 		t.Errorf("a row has opened %d lanes, want 1", opened)
 	}
+}
+
+func TestTheLanesOfADeltaJoinOpenWhenAnIndexChanges(t *testing.T) {
+	s := newShop(t, `create materialized view pairs as
+		select a.id, b.who from orders a join orders b on b.id = a.cents / 10 + 1;`)
+	s.mustRunOnce()
+	c := s.connect()
+	stored, err := checkpoint.PlanOf(c.manifest())
+	s.must(err)
+	if !slices.ContainsFunc(stored.Nodes, func(n *plan.Node) bool { return n.Kind == plan.KindDeltaJoin }) {
+		t.Fatal("the plan has no delta join")
+	}
+	opened := workcount.OpenedLanes.Measure(func() {
+		s.start()
+		c.want("table shop.pairs order by 1", "1,bob 2,ann")
+	})
+	indexes := slices.DeleteFunc(slices.Clone(stored.Nodes), func(n *plan.Node) bool {
+		return n.Kind != plan.KindArrange && n.Normalize == nil
+	})
+	if int(opened) > len(indexes) {
+		t.Errorf("%d lanes have opened without input, but only %d store an index", opened, len(indexes))
+	}
+	s.order(2, "eve", 20)
+	c.want("table shop.pairs order by 1", "1,eve 2,ann")
 }
 
 func TestEditsDoNotModifyTheSharedPlan(t *testing.T) {
