@@ -136,8 +136,7 @@ func (d *digester) expression(n *plan.Node, e plan.Expr) digest {
 	for _, arg := range e.Args {
 		operands = append(operands, d.expression(n, arg))
 	}
-	e.Args, e.Name = nil, ""
-	result := digestOf(e, operands...)
+	result := digestOfExpr(&e, operands)
 	if !d.ignoresRows {
 		return result
 	}

@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"encoding/json"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -32,6 +33,17 @@ type digest string
 // digestOf returns the digest of an operation, which is any value with a JSON form.
 func digestOf(operation any, operands ...digest) digest {
 	text, _ := json.Marshal(operation) // plans always have a JSON form
+	return digestOfText(text, operands)
+}
+
+// digestOfExpr is digestOf for the root of an expression. Expressions are most of a plan, so it
+// avoids JSON. The first byte keeps the two encodings apart.
+func digestOfExpr(e *plan.Expr, operands []digest) digest {
+	text := kernel.AppendOperation(make([]byte, 1, 256), e)
+	return digestOfText(strconv.AppendBool(strconv.AppendBool(text, e.KeepsTime), e.IsTime), operands)
+}
+
+func digestOfText(text []byte, operands []digest) digest {
 	for _, o := range operands {
 		text = append(text, o...)
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"reflect"
 	"slices"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -109,6 +110,11 @@ func (b *Builder) pruneColumns(p *plan.Plan, wide map[string]bool) ([]*Node, err
 func (n *Node) bindPruned(before *Node, inputs []*Node, schema *arrow.Schema, live uses) error {
 	if err := n.setInputs(inputs, schema); err != nil {
 		return err
+	}
+	// Typing expressions is most of the work, and SQL has usually pruned their input already.
+	if n.Spec.Kind == plan.KindProject && reflect.DeepEqual(n.In, before.In) {
+		n.Out = before.Out
+		return nil
 	}
 	// Names must resolve the same way after pruning, so All keeps the unpruned columns.
 	if n.Spec.Source != nil {

@@ -88,7 +88,10 @@ func (c *Checker) intern(e *plan.Expr) *term {
 	for i := range e.Args {
 		operands[i] = c.intern(&e.Args[i])
 	}
-	c.key = appendKey(c.key[:0], e, operands)
+	c.key = AppendOperation(c.key[:0], e)
+	for _, o := range operands {
+		c.key = binary.AppendUvarint(c.key, uint64(o.id))
+	}
 	c.meter.spend(len(c.key))
 	if t, ok := c.terms[string(c.key)]; ok {
 		return t
@@ -109,8 +112,9 @@ func (c *Checker) intern(e *plan.Expr) *term {
 	return t
 }
 
-// appendKey appends bytes that are equal for two expressions only if they compute the same.
-func appendKey(key []byte, e *plan.Expr, operands []*term) []byte {
+// AppendOperation appends bytes that are equal for two expressions only if these compute the same
+// from equal arguments. No such key is a prefix of another.
+func AppendOperation(key []byte, e *plan.Expr) []byte {
 	for _, s := range [...]string{string(e.Op), e.Column, e.Type, e.Part, e.Func, e.Lit.Kind, e.Lit.Str} {
 		key = append(binary.AppendUvarint(key, uint64(len(s))), s...)
 	}
@@ -119,9 +123,6 @@ func appendKey(key []byte, e *plan.Expr, operands []*term) []byte {
 	}
 	for _, flag := range [...]bool{e.Lit.Bool, e.Lit.Narrow, e.Try} {
 		key = strconv.AppendBool(key, flag)
-	}
-	for _, o := range operands {
-		key = binary.AppendUvarint(key, uint64(o.id))
 	}
 	return key
 }
