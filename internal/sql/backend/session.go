@@ -211,3 +211,6 @@ func (s *Session) closeStatements() {
 		s.CloseStatement(name)
 	}
 }
+
+// Held returns the bytes of the cursors and prepared statements.
+func (s *Session) Held() int64 { return s.held }

@@ -23,6 +23,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/sql/backend"
 	"github.com/sabot-stream/sabot/internal/sql/pgtypes"
 	"github.com/sabot-stream/sabot/internal/sql/session"
+	"github.com/sabot-stream/sabot/internal/worker/inline"
 )
 
 const protocolViolation sqlstate.Code = "08P01"
@@ -38,6 +39,7 @@ type connection struct {
 	*sender
 	reader   *buffer.Reader
 	heapFull *atomic.Bool
+	isLarge  atomic.Bool                             // a full heap cancels the current message
 	cancel   atomic.Pointer[context.CancelCauseFunc] // of the current message
 	reported map[string]string                       // the settings as the client knows them
 	source   string                                  // the text that the positions of errors refer to
@@ -160,8 +162,8 @@ func (c *connection) handle(ctx context.Context, message pgproto3.FrontendMessag
 		return errTerminated
 	}
 	defer watchPeer(c.stream, c.reader.Buffer.(*bufio.Reader), cancel)()
-	if c.heapFull.Load() {
-		cancel(errHeapFull)
+	if c.isLarge.Store(false); c.Held() > inline.SmallBytes {
+		c.markLarge()
 	}
 	c.source = ""
 	if err := decodeMessage(message, c.Settings.Encoding()); err != nil {

@@ -24,8 +24,8 @@ const heapInterval = 100 * time.Millisecond
 var errHeapFull = refusal("53200", "the server is out of memory: try again later, or drop or truncate tables")
 
 // watchHeap bounds the sum of all tables and statements. While the heap exceeds its limit, it
-// cancels the running statements, and new statements start canceled. DROP and TRUNCATE have nothing
-// to interrupt, so they still work.
+// cancels writes and large statements. DROP and TRUNCATE have nothing to interrupt, so they still
+// work. Small reads go on, because the memory may belong to one view of a job in the same process.
 func (s *server) watchHeap(ctx context.Context) {
 	for s.Heap > 0 && clock.Real().Sleep(ctx, heapInterval) == nil {
 		if s.heapFull.Load() {
@@ -37,9 +37,19 @@ func (s *server) watchHeap(ctx context.Context) {
 		if s.heapFull.Load() {
 			s.mu.Lock()
 			for _, c := range s.sessions {
-				c.interrupt(errHeapFull)
+				if c.isLarge.Load() {
+					c.interrupt(errHeapFull)
+				}
 			}
 			s.mu.Unlock()
 		}
+	}
+}
+
+// markLarge implements session.Session.OnLarge.
+func (c *connection) markLarge() {
+	c.isLarge.Store(true)
+	if c.heapFull.Load() {
+		c.interrupt(errHeapFull)
 	}
 }

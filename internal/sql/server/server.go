@@ -34,7 +34,7 @@ type Options struct {
 	TLS         *tls.Config  // if set, clients must use TLS
 	Connections int          // the most sessions at a time; must be positive
 	Memory      int64        // bytes for the cursors and prepared statements of a session; 0 means no limit
-	Heap        int64        // live bytes of the process above which statements fail; 0 means no limit
+	Heap        int64        // live bytes of the process above which large statements fail; 0 means no limit
 	Log         *slog.Logger // for defects of the server
 	Observer    Observer     // may be nil
 }
@@ -134,7 +134,7 @@ func (s *server) serve(ctx context.Context, conn net.Conn) {
 		return
 	}
 	c := newConnection(stream, reader, backend.New(s.db.ClientSession(), s.Memory))
-	c.heapFull = &s.heapFull
+	c.heapFull, c.OnLarge = &s.heapFull, c.markLarge
 	defer c.Close()
 	defer c.flush()
 	c.observer = s.Observer

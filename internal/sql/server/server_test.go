@@ -390,12 +390,13 @@ func FuzzProtocol(f *testing.F) {
 	})
 }
 
-func TestFullHeapAllowsOnlyFreeing(t *testing.T) {
+func TestFullHeapAllowsOnlySmallReadsAndFreeing(t *testing.T) {
 	runtime.GC()
 	c := connect(t, start(t, shop, Options{Heap: 1})).PgConn()
 	for _, step := range [][2]string{
 		{"create temp table own (a int)", "<nil>"},
-		{"select count(*) from generate_series(1, 9000000000)", "53200"},
+		{"select count(distinct n % 100000) from generate_series(1, 9000000000) n", "53200"},
+		{"select count(*) from own", "<nil>"},
 		{"insert into own values (9)", "53200"},
 		{"truncate own", "<nil>"},
 		{"flush", "<nil>"},

@@ -149,6 +149,9 @@ type Session struct {
 	Warn func(message string)
 	// Notify receives the progress of a build while a statement waits for it. It may be nil.
 	Notify func(message string)
+	// OnLarge is called if a statement needs more than inline.SmallBytes, or may store anything in
+	// memory. It may be nil.
+	OnLarge func()
 	// IsRemote means that a context may end although the user has canceled nothing, as when a server
 	// shuts down. Only a cause with the SQLSTATE of a cancellation then undoes an edit.
 	IsRemote bool
@@ -231,16 +234,24 @@ func (s *Session) begin(st Statement) *execution {
 	if s.pinned != nil {
 		jobs.Pins = s.pinned.commits
 	}
-	return &execution{Session: s, Statement: st, now: s.db.opt.Now(), memory: s.db.budget(), jobs: jobs,
+	return &execution{Session: s, Statement: st, now: s.db.opt.Now(), memory: s.budget(), jobs: jobs,
 		files: fileGrants{}, inputs: map[string]string{}, fetched: map[any]fetched{}}
 }
 
 // budget returns the memory for one statement, or nil if there is no limit.
-func (db *DB) budget() *inline.Budget {
-	if db.opt.Memory <= 0 {
+func (s *Session) budget() *inline.Budget {
+	if s.db.opt.Memory <= 0 {
+		s.NoteLarge() // Nothing shows that it is small.
 		return nil
 	}
-	return &inline.Budget{Limit: db.opt.Memory}
+	return &inline.Budget{Limit: s.db.opt.Memory, OnLarge: s.OnLarge}
+}
+
+// NoteLarge calls OnLarge, unless that is nil.
+func (s *Session) NoteLarge() {
+	if s.OnLarge != nil {
+		s.OnLarge()
+	}
 }
 
 // timeZone returns the session time zone for binder.Env. A materialized view keeps the zone in

@@ -28,7 +28,7 @@ func (s *Session) Run(ctx context.Context, file, source string, out Output) erro
 func (s *Session) Parse(ctx context.Context, file, source string) ([]Statement, error) {
 	ctx, cancel := withTimeout(ctx, s.db.opt.Timeout, s.Settings.Timeout())
 	defer cancel()
-	memory := s.db.budget()
+	memory := s.budget()
 	return parse(file, source, func(bytes int64) error { return memory.Check(ctx, bytes) })
 }
 
@@ -159,6 +159,7 @@ func (x *execution) run(ctx context.Context, out Output) (tag string, err error)
 	case *parser.Describe:
 		return "DESCRIBE", x.describe(ctx, n, out)
 	}
+	x.NoteLarge() // Small writes add up.
 	err = x.locked(ctx, func() error {
 		defer x.advanceVersion()
 		tag, err = x.runLocked(ctx, out)

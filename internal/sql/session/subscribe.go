@@ -83,7 +83,7 @@ func (x *execution) subscribe(ctx context.Context, n *parser.Subscribe, out Outp
 	}
 	for attempt := 1; ; attempt++ {
 		s := &subscription{execution: x, out: live}
-		x.subscription, x.memory = s, x.db.budget()
+		x.subscription, x.memory = s, x.budget()
 		clear(x.fetched)
 		x.failureChecks = nil
 		err := s.run(ctx, n)

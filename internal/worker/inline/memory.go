@@ -14,7 +14,18 @@ import (
 // size does not show which statement should fail.
 type Budget struct {
 	Limit int64 // in bytes
-	used  int64
+	// OnLarge is called whenever the memory grows to more than SmallBytes. It may be nil.
+	OnLarge func()
+	used    int64
+}
+
+// SmallBytes is the memory that a statement may use even if its process has little to spare.
+const SmallBytes = 1 << 20
+
+func (b *Budget) noteGrowth(bytes int64) {
+	if b != nil && b.OnLarge != nil && bytes > 0 && b.used+bytes > SmallBytes {
+		b.OnLarge()
+	}
 }
 
 // MemoryError reports that a Budget is exceeded.
@@ -31,6 +42,7 @@ func (b *Budget) Resize(held *int64, bytes int64) error {
 	if b == nil {
 		return nil
 	}
+	b.noteGrowth(bytes - *held)
 	b.used += bytes - *held
 	*held = bytes
 	if b.used > b.Limit {
@@ -42,6 +54,7 @@ func (b *Budget) Resize(held *int64, bytes int64) error {
 // Check returns the cause of ctx if it has ended, or a *MemoryError unless there is room for
 // temporary values of the given size.
 func (b *Budget) Check(ctx context.Context, bytes int64) error {
+	b.noteGrowth(bytes)
 	switch {
 	case ctx.Err() != nil:
 		return context.Cause(ctx)
