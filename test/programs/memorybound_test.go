@@ -141,13 +141,15 @@ func TestClientViewsThatOutgrowTheMemoryAreSetAside(t *testing.T) {
 	runJob()
 	sabot("sql", "-c", `create materialized view j.total as select sum(n) from s;
 		create materialized view j.stores as select length(string_agg(repeat('x', n), ',')) from s;
-		create materialized view j.computes as select count(*) from s where md5(repeat('x', 100 * n)) > ''`)
+		create materialized view j.computes as select count(*) from s where md5(repeat('x', 100 * n)) > '';
+		create materialized view j.repeats as select md5(concat(`+strings.Repeat("r, ", 900)+`r))
+			from (select repeat('x', 20 * max(n)) r from s) t`)
 	runJob()
 	w.Put("2.csv", "n\n"+strings.Repeat("100000\n", 2000))
 	out := runJob()
 	got := sabot("sql", "--csv", "-c", `select count, sum, (select count(*) from sabot_views where error like 'out of memory%')
 		from j.counted, j.total`)
-	if !strings.Contains(got, "2001,200000001,2") {
+	if !strings.Contains(got, "2001,200000001,3") {
 		t.Errorf("got %s after a run that says %s", got, out)
 	}
 }

@@ -272,18 +272,18 @@ func (o *concatenation) eval(f *frame) *result {
 	for _, arg := range o.args[1:] {
 		values = append(values, arg.eval(f))
 	}
-	parts := make([]string, 0, len(values))
+	var joined []byte
 	return rowByRow(o.args[:1], types.String, func(a arguments) (string, error) {
-		separator, size := a.str(0), 0
-		parts = parts[:0]
+		separator, before := a.str(0), ""
+		joined = joined[:0]
 		for _, v := range values {
 			if !v.IsNull(a.row) {
-				parts = append(parts, v.str(a.row))
-				size += len(parts[len(parts)-1]) + len(separator)
-				a.reserve(size)
+				part := v.str(a.row)
+				a.reserve(len(joined) + len(before) + len(part))
+				joined, before = append(append(joined, before...), part...), separator
 			}
 		}
-		return strings.Join(parts, separator), nil
+		return string(joined), nil
 	}).eval(f)
 }
 

@@ -96,7 +96,8 @@ func (m *meter) hold(bytes int) {
 	m.spend(bytes)
 }
 
-// reserve precedes an allocation that may be much larger than the arguments of a function.
+// reserve precedes an allocation that may be much larger than the arguments of a function. The
+// allocation must happen before the next call, because a Limit may check only the difference.
 func (m *meter) reserve(bytes int) {
 	if bytes > checkEvery {
 		m.check(bytes)

@@ -44,6 +44,15 @@ func (n *node) charge(bytes int64) {
 	}
 }
 
+// chargeOutput precedes the emission of a batch by a projection. Repeating a column costs the
+// projection nothing, but the next operator may copy all of the batch at once.
+func (n *node) chargeOutput(bytes int64) error {
+	if n.charge(bytes); n.reserve != nil && bytes >= minWorking {
+		return n.reserve(bytes)
+	}
+	return nil
+}
+
 // expressionLimit returns the limit for the expressions of a client's operator. One evaluation can
 // outgrow the machine or take hours, so it cannot wait for the checks between two batches.
 func (l *lane) expressionLimit(n *node) kernel.Limit {

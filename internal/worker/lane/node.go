@@ -44,8 +44,9 @@ type node struct {
 	state    nodeState      // nil: the operator has none
 	imported *importedTable // nil unless the operator reads the table of another stage
 
-	working       int64 // the most bytes that it has computed at once since the last barrier
-	chargesOutput bool  // its output counts toward working
+	working       int64                   // the most bytes that it has computed at once since the last barrier
+	reserve       func(bytes int64) error // nil unless the operator is a client's
+	chargesOutput bool                    // its output counts toward working
 
 	labels   *labelFinder // nil unless the operator is a view with enums
 	throttle func() error // see lane.throttle; may be nil
@@ -170,7 +171,10 @@ func (n *node) flushSome(f operator.Flusher) (more bool, err error) {
 func (n *node) Emit(b *batch.Batch) error {
 	n.counts.out += int64(b.Len())
 	if n.chargesOutput {
-		n.charge(b.Bytes())
+		if err := n.chargeOutput(b.Bytes()); err != nil {
+			b.Release()
+			return err
+		}
 	}
 	return n.emitted(send(n.to, b))
 }

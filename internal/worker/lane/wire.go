@@ -163,7 +163,7 @@ func (b *builder) target(ctx context.Context, n *planner.Node, l *lane, to map[i
 	node.chargesOutput = b.opt.Guard != nil && spec.Kind == plan.KindProject
 	var limit kernel.Limit
 	if b.set.forClients[spec.Name] {
-		limit = l.expressionLimit(node)
+		limit, node.reserve = l.expressionLimit(node), b.opt.Guard.Reserve
 	}
 	op, err := kind.Open(&n.Node, operator.Lane{
 		Limit:       limit,
