@@ -9123,6 +9123,7 @@ type Progress struct {
 	Ended      bool                   `protobuf:"varint,5,opt,name=ended,proto3" json:"ended,omitempty"` // the group's sources have ended
 	Load       *Load                  `protobuf:"bytes,6,opt,name=load,proto3" json:"load,omitempty"`
 	Urgent     bool                   `protobuf:"varint,7,opt,name=urgent,proto3" json:"urgent,omitempty"` // its memory is full of uncommitted changes: take a snapshot at once
+	Paced      bool                   `protobuf:"varint,14,opt,name=paced,proto3" json:"paced,omitempty"`  // copies or backfills wait for the next snapshot, to keep fresh reads fast
 	// The latest round whose input the group has read for the results that serve. 0: none yet.
 	CaughtUp    uint64 `protobuf:"varint,8,opt,name=caught_up,json=caughtUp,proto3" json:"caught_up,omitempty"`
 	Building    bool   `protobuf:"varint,13,opt,name=building,proto3" json:"building,omitempty"`       // backfills, copies or sources that only builds read have yet to catch up
@@ -9212,6 +9213,13 @@ func (x *Progress) GetLoad() *Load {
 func (x *Progress) GetUrgent() bool {
 	if x != nil {
 		return x.Urgent
+	}
+	return false
+}
+
+func (x *Progress) GetPaced() bool {
+	if x != nil {
+		return x.Paced
 	}
 	return false
 }
@@ -10930,7 +10938,7 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\tlisteners\x18\xff\x03 \x03(\v2,.sabot.checkpoint.v1.Register.ListenersEntryR\tlisteners\x1a<\n" +
 	"\x0eListenersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xac\x03\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xc2\x03\n" +
 	"\bProgress\x12\x1e\n" +
 	"\n" +
 	"generation\x18\x01 \x01(\x04R\n" +
@@ -10940,7 +10948,8 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\apending\x18\x04 \x01(\bR\apending\x12\x14\n" +
 	"\x05ended\x18\x05 \x01(\bR\x05ended\x12-\n" +
 	"\x04load\x18\x06 \x01(\v2\x19.sabot.checkpoint.v1.LoadR\x04load\x12\x16\n" +
-	"\x06urgent\x18\a \x01(\bR\x06urgent\x12\x1b\n" +
+	"\x06urgent\x18\a \x01(\bR\x06urgent\x12\x14\n" +
+	"\x05paced\x18\x0e \x01(\bR\x05paced\x12\x1b\n" +
 	"\tcaught_up\x18\b \x01(\x04R\bcaughtUp\x12\x1a\n" +
 	"\bbuilding\x18\r \x01(\bR\bbuilding\x12 \n" +
 	"\vdiscoveries\x18\n" +

@@ -111,6 +111,9 @@ func (m *Machine) checkpointDue(now time.Time) time.Time {
 		return now
 	}
 	gap, forRound := m.roundGap()
+	if m.anyRunner(func(w *member) bool { return w.progress.Paced }) {
+		gap, forRound = m.set.MinInterval, true
+	}
 	if m.hasReadInput() && m.compacting() { // the run ends with the checkpoint that has their results
 		gap, forRound = 0, m.runningCompactions() == 0
 	}

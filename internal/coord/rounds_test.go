@@ -91,6 +91,16 @@ func TestMinIntervalSpacesSyncs(t *testing.T) {
 	r.want("snapshot 2 gen=1")
 }
 
+func TestMinIntervalSpacesPacedCopies(t *testing.T) {
+	r := newSyncRig(t)
+	r.m.set.MinInterval = 300 * time.Millisecond
+	r.progress(&pb.Progress{Rows: 11, CaughtUp: 1, CoveredBy: 1, Paced: true})
+	r.wait(299 * time.Millisecond)
+	r.want()
+	r.wait(time.Millisecond)
+	r.want("snapshot 2 gen=1")
+}
+
 func TestSyncWaitsForTheEndOfATransaction(t *testing.T) {
 	r := newSyncRig(t)
 	round := r.sync(false)

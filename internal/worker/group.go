@@ -259,14 +259,16 @@ func (g *group) progress(now time.Time) *pb.Progress {
 	caughtUp := g.lanes.CaughtUp() // read first, or a run could end with uncommitted changes
 	// Paused sources resume only once a checkpoint has acknowledged what their sink has published.
 	urgent := g.lanes.WantsSnapshot() || g.publisher.relievesCongestion()
+	paced := g.lanes.IsPaced()
 	return &pb.Progress{
 		Generation: g.manifest.Load().Generation,
 		Rows:       g.lanes.Rows(),
 		Bytes:      g.lanes.Unsent(),
-		Pending:    g.pending(now) || urgent,
+		Pending:    g.pending(now) || urgent || paced,
 		Ended:      g.lanes.Ended(),
 		Spills:     g.lanes.Spills(),
 		Urgent:     urgent,
+		Paced:      paced,
 		Compacted:  uint32(g.compactor.finished()),
 		Replan:     g.lanes.NeedsReplan(),
 

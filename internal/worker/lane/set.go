@@ -237,8 +237,11 @@ func (s *Set) Dirty() bool {
 
 // WantsSnapshot reports whether memory pressure or a full window calls for an early snapshot.
 func (s *Set) WantsSnapshot() bool {
-	return s.backpressure.wantsSnapshot() || s.progress.window.full() || s.snapshots.bulk.full()
+	return s.backpressure.wantsSnapshot() || s.progress.window.full()
 }
+
+// IsPaced reports whether copies and backfills wait for the next snapshot; see bulkWindow.
+func (s *Set) IsPaced() bool { return s.snapshots.bulk.full() }
 
 // Rows returns the number of rows that the lanes have read from sources.
 func (s *Set) Rows() int64 { return s.progress.rows.Load() }
