@@ -17,12 +17,16 @@ import (
 //   - It is reached: all of that input has been read. The next round may begin.
 //   - It is done: a checkpoint with that input is committed, and the views that serve show it.
 //
-// Only the rounds of a short run also wait for builds and copies.
+// Round 1 begins with the term, whose start has listed the sources. Each later round serves the
+// requests that arrived before it began.
 //
-// Round 1 begins with the term, whose start has listed the sources. A short run waits for it. Each
-// later round serves the requests that arrived before it began.
+// A short run ends after its final round, which also waits for builds and copies. That is round 1,
+// unless requests arrive during a build.
 type rounds struct {
 	wanted, begun, reached, done uint64 // the latest round in each state
+
+	requested uint64 // the latest round that a sync waits for
+	final     uint64 // only a short run uses it
 
 	unlisted    map[string]*roundListing // by first source: the discoveries that the open round waits for
 	uncommitted []reachedRound           // reached but not done, oldest first
@@ -56,7 +60,7 @@ const maxSettling = 4
 
 // firstRound returns the rounds of a new term.
 func firstRound(manifest *pb.Manifest, set Settings, now time.Time) rounds {
-	r := rounds{begun: 1, unlisted: map[string]*roundListing{}, since: now}
+	r := rounds{begun: 1, final: 1, unlisted: map[string]*roundListing{}, since: now}
 	if set.UntilIdle == 0 {
 		return r
 	}
@@ -83,7 +87,8 @@ func (m *Machine) RequestSync(edit bool, now time.Time) (round uint64) {
 		r.since = now
 	}
 	round = r.begun + 1
-	r.wanted = round
+	r.requested = round
+	r.wanted = max(r.wanted, round)
 	// A long run need not finish its first round, during which copies still run at full speed.
 	skipsFirst := r.begun == 1 && m.set.UntilIdle == 0
 	if (edit || skipsFirst) && m.end == nil {
@@ -201,10 +206,29 @@ func (m *Machine) coveringEpoch() (epoch uint64) {
 	return epoch
 }
 
+// awaitsBuilds reports whether a round also waits for builds and copies.
+func (m *Machine) awaitsBuilds(round uint64) bool {
+	return m.set.UntilIdle > 0 && round >= m.rounds.final
+}
+
+// postponeFinalRound lets syncs overtake the final round of a short run while that waits for a build.
+func (m *Machine) postponeFinalRound() {
+	r := &m.rounds
+	if !m.awaitsBuilds(r.requested) || r.reached >= r.final || !checkpoint.HasUnfinishedResults(m.manifest) {
+		return
+	}
+	if r.begun == r.final && r.requested > r.begun {
+		m.beginRound(false)
+	}
+	r.final = r.requested + 1
+	r.wanted = r.final
+}
+
 // advanceRounds moves the rounds to their next states.
 func (m *Machine) advanceRounds(now time.Time) {
 	r := &m.rounds
-	if r.reached < r.begun && m.hasReached(r.begun) && (m.set.UntilIdle == 0 || m.caughtUp(r.begun)) {
+	m.postponeFinalRound()
+	if r.reached < r.begun && m.hasReached(r.begun) && (!m.awaitsBuilds(r.begun) || m.caughtUp(r.begun)) {
 		m.reachRound(now)
 	}
 	if r.reached == r.begun && r.wanted > r.begun {
@@ -212,7 +236,7 @@ func (m *Machine) advanceRounds(now time.Time) {
 	}
 	for len(r.uncommitted) > 0 {
 		oldest := &r.uncommitted[0]
-		if m.manifest.Epoch < oldest.epoch || !m.showsLastCheckpoint() {
+		if m.manifest.Epoch < oldest.epoch || !m.showsLastCheckpoint(oldest.number) {
 			break
 		}
 		if oldest.extra > 0 && m.stats().lagging { // the input may have closed a window that has yet to fire
@@ -245,14 +269,16 @@ func (m *Machine) reachRound(now time.Time) {
 	if len(r.unlisted) > 0 {
 		return
 	}
-	// The client may be waiting for a build, which ends only at a checkpoint.
-	if m.set.UntilIdle == 0 && checkpoint.HasUnfinishedResults(m.manifest) && m.hasChanges() {
+	// The client may be waiting for a build, which ends only at a checkpoint. The readers of an
+	// invocation need a new epoch even without changes; see health.Synced.
+	isBesideBuild := !m.awaitsBuilds(r.begun) && checkpoint.HasUnfinishedResults(m.manifest)
+	if isBesideBuild && (m.hasChanges() || m.set.UntilIdle > 0) {
 		epoch = max(epoch, m.manifest.Epoch+1)
 		r.epoch = max(r.epoch, epoch)
 	}
 	r.reached = r.begun
 	next := reachedRound{number: r.begun, epoch: epoch, extra: 1}
-	if m.set.UntilIdle > 0 {
+	if m.awaitsBuilds(r.begun) {
 		next.extra = maxSettling
 	}
 	// While the bucket is down, rounds must not pile up.
@@ -274,9 +300,9 @@ func (m *Machine) nextRelist(now time.Time) (at time.Time) {
 // restart reopens the uncommitted rounds, because the workers must read their input again.
 func (r *rounds) restart() { r.reached, r.uncommitted, r.epoch = r.done, nil, 0 }
 
-// showsLastCheckpoint reports whether the views that rounds wait for show the manifest's epoch.
-func (m *Machine) showsLastCheckpoint() bool {
-	return m.manifest.Transaction == nil && (m.set.UntilIdle == 0 || !checkpoint.HasUnfinishedResults(m.manifest))
+// showsLastCheckpoint reports whether the views that a round waits for show the manifest's epoch.
+func (m *Machine) showsLastCheckpoint(round uint64) bool {
+	return m.manifest.Transaction == nil && (!m.awaitsBuilds(round) || !checkpoint.HasUnfinishedResults(m.manifest))
 }
 
 // minRetry is the shortest time between checkpoints that a round takes in the hope that they help.

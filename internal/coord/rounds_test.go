@@ -125,6 +125,29 @@ func TestSyncDoesNotWaitForABuild(t *testing.T) {
 	r.wantSynced(round)
 }
 
+func TestSyncOvertakesTheBuildOfAShortRun(t *testing.T) {
+	r := newRig(t)
+	r.m.set.UntilIdle = time.Hour
+	r.m.rounds = firstRound(r.m.manifest, r.m.set, r.now)
+	r.register()
+	r.m.manifest.Build = &pb.Build{Results: []string{"v"}, Backfills: []*pb.Backfill{checkpoint.NewBackfill("b")}}
+	for epoch := uint64(1); epoch <= 2; epoch++ {
+		round := r.sync(false)
+		r.progress(&pb.Progress{Rows: 10, CaughtUp: round, CoveredBy: 1, Building: true})
+		r.report(r.fit(epoch, 10))
+		r.progress(&pb.Progress{Rows: 10, CaughtUp: round + 1, CoveredBy: 1, Building: true})
+		r.wantSynced(round)
+	}
+	if r.m.stopping {
+		t.Fatal("the run stops during its build")
+	}
+	r.m.manifest.Build = nil
+	r.progress(&pb.Progress{Rows: 10, CaughtUp: r.m.rounds.begun, CoveredBy: 1})
+	if !r.m.stopping {
+		t.Error("the run continues after its build")
+	}
+}
+
 func TestRestartRepeatsARound(t *testing.T) {
 	r := newSyncRig(t)
 	round := r.sync(false)

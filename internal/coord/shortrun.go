@@ -9,15 +9,15 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 )
 
-// A short run, as with --until-idle, is a sync: it waits for round 1, and then drains. To save a
-// commit, it drains as soon as the round is reached if the checkpoint of the drain can complete the
-// round.
+// A short run, as with --until-idle, is a sync: it waits for its final round, and then drains. To
+// save a commit, it drains as soon as the round is reached if the checkpoint of the drain can
+// complete the round.
 
 // advanceShortRun begins the drain of a short run, or cancels it. It reports whether it has begun
 // it.
 func (m *Machine) advanceShortRun(now time.Time) bool {
-	awaitsRound := m.rounds.done == 0 && !m.endsInTransaction
-	if m.idleStop && m.commit == nil && m.mayStop() && awaitsRound && !m.showsLastCheckpoint() {
+	awaitsRound := m.rounds.done < m.rounds.final && !m.endsInTransaction
+	if m.idleStop && m.commit == nil && m.mayStop() && awaitsRound && !m.showsLastCheckpoint(m.rounds.final) {
 		// The last barrier fell inside a transaction, say. Another checkpoint releases the sources.
 		m.cancelIdleStop()
 		m.stoppedEarly, m.rounds.epoch = true, m.manifest.Epoch+1
@@ -52,11 +52,11 @@ func (m *Machine) cancelIdleStop() {
 	m.closeUntil = 0
 }
 
-// hasReadInput reports whether a short run has reached round 1, and no change of its splits is
-// pending.
+// hasReadInput reports whether a short run has reached its final round, and no change of its
+// splits is pending.
 func (m *Machine) hasReadInput() bool {
 	isStable := len(m.listings) == 0 && len(m.missing) == 0 && m.reassign == nil
-	return m.set.UntilIdle > 0 && m.rounds.reached > 0 && isStable && m.caughtUp(1)
+	return m.awaitsBuilds(m.rounds.reached) && isStable && m.caughtUp(1)
 }
 
 // watermarksNeedCommit reports whether some watermarks propagate only through the manifest, from

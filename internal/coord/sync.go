@@ -134,7 +134,7 @@ func (m *Machine) waitingFor(round uint64, now time.Time) string {
 	switch {
 	case build == nil:
 		return m.stepOfRound(round)
-	case m.set.UntilIdle > 0:
+	case m.awaitsBuilds(round):
 		return describeBuild(build)
 	}
 	// The round does not wait for the build, but a runaway query can hold up its barrier.
