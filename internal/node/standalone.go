@@ -125,7 +125,11 @@ func (p localPair) runTerm(ctx context.Context, start startup.Start) (Outcome, e
 		}
 		return nil
 	}
-	outcome, err := p.leader.run(ctx, t, attach, work, showProgress, p.socket.open(p.leader.host, t))
+	announce := func(ctx context.Context) error {
+		p.leader.host.announceSyncs(ctx, t.driver)
+		return nil
+	}
+	outcome, err := p.leader.run(ctx, t, attach, work, showProgress, announce, p.socket.open(p.leader.host, t))
 	outcome.StopRequested = p.socket.stopRequested()
 	return outcome, err
 }

@@ -1,10 +1,16 @@
 package node
 
 import (
+	"context"
 	"net"
 	"slices"
+	"time"
 
+	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/control"
+	"github.com/sabot-stream/sabot/internal/control/health"
+	"github.com/sabot-stream/sabot/internal/coord"
 )
 
 // listenForSyncs returns the addresses at which readers can reach this process once it leads.
@@ -33,4 +39,43 @@ func (h *host) listenForSyncs(advertise []string) (addrs []string, stop func()) 
 		own = []string{net.JoinHostPort("localhost", port)}
 	}
 	return slices.Compact(append(addrs, own...)), stop
+}
+
+// syncPause is the shortest pause before each sync that an invocation begins on its own.
+const syncPause = 500 * time.Millisecond
+
+// announceSyncs serves the readers of a function until ctx or the term ends. They cannot reach a
+// running invocation, and would have to wait for all of its builds and copies. So it keeps syncing
+// during these, and announces each result in the bucket.
+func (h *host) announceSyncs(ctx context.Context, driver *coord.Driver) {
+	monitor := &h.activity.monitor
+	if monitor.Schedule.Wake == "" {
+		return
+	}
+	for pause := syncPause; h.Clock.Sleep(ctx, pause) == nil; {
+		before, began := driver.Manifest(), h.Clock.Now()
+		if before == nil || !servesBesideBuild(before) {
+			continue
+		}
+		var reply coord.SyncReply
+		for !reply.Done {
+			var err error
+			request := coord.SyncRequest{Wait: time.Minute, Edit: true, Ticket: reply.Ticket}
+			if reply, err = driver.Sync(ctx, request); err != nil {
+				return
+			}
+		}
+		pause = max(syncPause, h.Clock.Now().Sub(began)) // The build gets at least half of the time.
+		if err := monitor.AnnounceSync(ctx, health.Log{Store: *h.store}, driver, before.Epoch); err != nil {
+			h.Log.Info("could not announce a sync", "error", err)
+		}
+	}
+}
+
+// servesBesideBuild reports whether a view serves while another result waits for a build or a copy.
+func servesBesideBuild(manifest *pb.Manifest) bool {
+	serves := func(r *pb.Result) bool {
+		return !r.Sink && r.Failure == nil && checkpoint.DescribeWait(manifest, r) == ""
+	}
+	return checkpoint.HasUnfinishedResults(manifest) && slices.ContainsFunc(manifest.Results, serves)
 }

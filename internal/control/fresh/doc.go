@@ -7,7 +7,7 @@
 //	in this process               calls its [Server] directly
 //	on this machine               posts to /v1/sync on the Unix socket that the lease names
 //	elsewhere, with --http        posts to /v1/sync on an address that the lease names
-//	as a Lambda function          invokes the alias that PULSE names
+//	as a Lambda function          invokes the alias that PULSE names, and watches PULSE meanwhile
 //
 // A request carries the nonce of the lease, which proves that its sender can read the job's state.
 // It needs no token.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/sabot-stream/sabot/internal/control/health"
@@ -19,6 +20,8 @@ type job struct {
 	name   string
 	health health.Log
 	caller caller // belongs to that goroutine
+
+	isFunction atomic.Bool // according to the last location
 
 	mu      sync.Mutex
 	queue   []*waiter // their call has not begun
@@ -72,6 +75,10 @@ func (j *job) setWaiting(reason string) {
 
 // await returns a commit that includes all input before the call, apart from its producers' input.
 func (j *job) await(ctx context.Context, edit bool) (*view.View, error) {
+	ctx, leave := context.WithCancel(ctx)
+	defer leave()
+	announced := make(chan *view.View, 1)
+	j.client.start(func() { j.watchInvocation(ctx, announced) })
 	for attempt := 0; ; attempt++ {
 		w := &waiter{edit: edit, gone: func() bool { return ctx.Err() != nil }, result: make(chan result, 1)}
 		j.enqueue(w)
@@ -80,6 +87,8 @@ func (j *job) await(ctx context.Context, edit bool) (*view.View, error) {
 			if r.commit != nil || r.err != nil {
 				return r.commit, r.err
 			}
+		case commit := <-announced:
+			return commit, nil
 		case <-j.client.life.Done():
 			return nil, errClosed
 		case <-ctx.Done():

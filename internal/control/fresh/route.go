@@ -93,6 +93,7 @@ func (j *job) locate() (Reply, error) {
 	})
 	if err == nil && !finished.Done {
 		j.caller.location, j.caller.located = &location, j.client.clock.Now()
+		j.isFunction.Store(location.Wake != "")
 	}
 	return finished, err
 }

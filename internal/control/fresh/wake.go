@@ -9,8 +9,11 @@ import (
 	"strings"
 	"time"
 
+	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/base/awsauth"
+	"github.com/sabot-stream/sabot/internal/control/health"
+	"github.com/sabot-stream/sabot/view"
 )
 
 const (
@@ -61,6 +64,42 @@ func (j *job) wake(arn string) (Reply, error) {
 		return j.retryAfter(busyInterval, reply.Waiting), nil
 	}
 	return reply, nil
+}
+
+// watchInvocation sends a commit with all input before the call, if a running invocation announces
+// one before ctx ends; see health.Synced. It ignores errors, because the request also has a call.
+func (j *job) watchInvocation(ctx context.Context, found chan<- *view.View) {
+	clock := j.client.clock
+	began := clock.Now()
+	var first *pb.Manifest // any later checkpoint was committed after the request
+	for {
+		pause := clock.NewTimer(min(max(busyInterval, clock.Now().Sub(began)/8), leasedInterval))
+		select {
+		case <-pause.C:
+		case <-ctx.Done():
+			pause.Stop()
+			return
+		}
+		if !j.isFunction.Load() {
+			continue
+		}
+		synced, err := j.health.LastSync(ctx)
+		if err != nil || synced.After == 0 {
+			continue
+		}
+		commit, err := j.client.cache.Newest(ctx, j.name)
+		if err != nil {
+			continue
+		}
+		manifest := commit.Manifest()
+		if first == nil || health.BasisOf(first) != health.BasisOf(manifest) {
+			first = manifest
+		}
+		if synced.After > first.Epoch && (Reply{Basis: synced.Basis, Epoch: synced.Epoch}).isCoveredBy(manifest) {
+			found <- commit
+			return
+		}
+	}
 }
 
 // open prepares the client for the alias with an ARN.

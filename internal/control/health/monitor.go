@@ -3,6 +3,7 @@ package health
 import (
 	"context"
 	"fmt"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -18,8 +19,8 @@ const (
 )
 
 // Monitor polls a leader's status. It measures stalls, stores each outage once it has ended, and
-// writes the job's pulse. The zero value is ready to use. Stalled and Failing may be called from any
-// goroutine.
+// writes the job's pulse. The zero value is ready to use. Stalled, Failing and AnnounceSync may be
+// called from any goroutine.
 type Monitor struct {
 	// Invocation says that the process is one of a series of short runs. Both fields must be set before Run.
 	Invocation bool
@@ -32,6 +33,8 @@ type Monitor struct {
 	epoch   uint64
 	waiting time.Time               // since when work has awaited a commit; zero if there is none
 	outages map[string]*pb.Incident // not stored yet, by subject
+
+	mu      sync.Mutex // guards the fields below while Run is active
 	pulser  pulser
 	earlier pulse // of the previous process; read only by a woken invocation
 }
@@ -47,6 +50,7 @@ func (m *Monitor) Failing() bool { return m.failing.Load() }
 func (m *Monitor) Run(ctx context.Context, log Log, status func() coord.Status) {
 	clock := log.Store.Clock
 	m.began, m.outages = clock.Now(), map[string]*pb.Incident{}
+	m.mu.Lock()
 	m.pulser.schedule = m.Schedule
 	if m.Invocation { // most of them need only the pulse at their end
 		m.pulser.due = m.began.Add(pulseInterval)
@@ -54,12 +58,23 @@ func (m *Monitor) Run(ctx context.Context, log Log, status func() coord.Status) 
 	if m.Schedule.Woken {
 		m.earlier, _ = log.lastPulse(ctx) // without it, End writes a new one
 	}
+	m.mu.Unlock()
 	for clock.Sleep(ctx, pollInterval) == nil {
 		now, s := clock.Now(), status()
 		m.observe(s, now)
 		m.flush(ctx, log, now)
+		m.mu.Lock()
 		m.pulser.observe(ctx, log, s, m.Invocation, now)
+		m.mu.Unlock()
 	}
+}
+
+// AnnounceSync writes a pulse for a sync that a driver has completed. For after, see Synced.
+func (m *Monitor) AnnounceSync(ctx context.Context, log Log, driver *coord.Driver, after uint64) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.earlier = pulse{} // End must replace this pulse.
+	return m.pulser.write(ctx, log, driver.Manifest(), pulse{Invocation: true, SyncedAfter: after})
 }
 
 // End writes the last pulse of the process. It must be called after Run has returned. last is the

@@ -43,6 +43,22 @@ type pulse struct {
 	EveryUs int64 `json:"every_us,omitempty"`
 	// Wake is the ARN through which readers can start the next process.
 	Wake string `json:"wake,omitempty"`
+	// SyncedAfter is Synced.After.
+	SyncedAfter uint64 `json:"synced_after,omitempty"`
+}
+
+// Synced is a sync that an invocation has begun on its own, because no reader can reach it. In the
+// checkpoint Epoch, the views that serve include all input that preceded the commit of the checkpoint
+// After. It therefore satisfies a reader that has found an earlier checkpoint than After in CURRENT.
+type Synced struct {
+	Basis        string
+	After, Epoch uint64
+}
+
+// LastSync returns the sync that the job's pulse announces. If there is none, After is 0.
+func (l Log) LastSync(ctx context.Context) (Synced, error) {
+	p, err := l.lastPulse(ctx)
+	return Synced{Basis: p.Basis, After: p.SyncedAfter, Epoch: p.Epoch}, err
 }
 
 // lifetime returns how long the pulse proves that its job runs. It allows for one missed pulse.

@@ -4,6 +4,8 @@ import (
 	"context"
 	"log/slog"
 	"net"
+	"net/http"
+	"net/http/httptest"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -18,6 +20,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/sql/server"
 	"github.com/sabot-stream/sabot/internal/sql/session"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
+	"github.com/sabot-stream/sabot/run"
 	"github.com/sabot-stream/sabot/view"
 )
 
@@ -100,6 +103,36 @@ func TestAFreshReadWaitsOnlyForItsOwnViews(t *testing.T) {
 
 	b.cancel()
 	c.want("table shop.v", "4")
+}
+
+// The statement's own invocation builds the view, and no other can run meanwhile.
+func TestAFreshReadDoesNotWaitForTheBuildOfAnInvocation(t *testing.T) {
+	tier.Integration(t)
+	s := newShop(t, takesViews+ownView)
+	s.rate = 50
+	s.write("clicks", strings.Repeat("{}\n", 180_000)+"{}")
+	o := s.options(func(o *run.Options) { o.WakeAlias = "arn:aws:lambda:us-east-1:123456789012:function:shop:wake" })
+	if _, err := run.Invoke(t.Context(), s.job(), o); err != nil {
+		t.Fatal(err)
+	}
+	o.Woken = true
+	api := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		result, _ := run.Invoke(t.Context(), s.job(), o) // The reader reports an empty reply.
+		_, _ = w.Write(result.WakeReply())
+	}))
+	t.Cleanup(api.Close)
+	t.Setenv("AWS_ENDPOINT_URL_LAMBDA", api.URL)
+	t.Setenv("AWS_ACCESS_KEY_ID", "id")
+	t.Setenv("AWS_SECRET_ACCESS_KEY", "secret")
+
+	c, b := s.connect(), s.beginSlowBuild()
+	s.order(4, "cy", 40)
+	c.want("table shop.total", "100")
+	s.order(5, "cy", 50) // The sync that has just been announced lacks this order.
+	c.want("table shop.total", "150")
+	b.cancel()
+	s.await("the view is gone", func() bool { return s.idOf("v") == 0 })
+	c.want("table shop.total", "150")
 }
 
 func TestAFollowerSkipsTheCheckpointsAtWhichAViewWasBehind(t *testing.T) {
