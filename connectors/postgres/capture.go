@@ -32,6 +32,8 @@ type capture struct {
 	postponed postponement
 	skipsGap  bool // for Chunk.FollowsGap of the next chunk
 
+	isClearing bool // see beginClearing
+
 	numbered *arrow.Schema  // the job's schema, if that has connectors.RowID; Schema then lacks it
 	ledger   *ledger.Ledger // may be nil
 	lacksRow bool           // the log has deleted a row that the ledger lacks

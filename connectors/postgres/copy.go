@@ -177,6 +177,14 @@ func (f *feed) takeRanges(ctx context.Context, c *copier, tables []*capture, tur
 				return t, c.cause()
 			}
 			for b := range r.blocks {
+				if t.postponed.Err != nil {
+					t.postponed = postponement{}
+					f.waiting.Store(nil)
+				}
+				if f.beginClearing(t, turn) {
+					b.release()
+					return t, f.restart(ctx)
+				}
 				if err := f.takeBlock(ctx, t, b); err != nil {
 					return t, err
 				}
@@ -207,10 +215,6 @@ func (f *feed) takeBlock(ctx context.Context, t *capture, b block) (err error) {
 	if err != nil {
 		b.release()
 		return err
-	}
-	if t.postponed.Err != nil {
-		t.postponed = postponement{}
-		f.waiting.Store(nil)
 	}
 	t.block = b
 	f.rows, f.bytes = f.rows+b.rows, f.bytes+b.bytes

@@ -262,12 +262,18 @@ func TestCopyWaitsForTheEngine(t *testing.T) {
 	r := m.query("big", 1, true)
 	m.expect()
 	m.stop()
-	var isCleared atomic.Bool
-	r.Clear, r.PaceCopy = isCleared.Load, func(int) bool { return true }
+	var isAsked, isCleared atomic.Bool
+	r.Clear = func() bool {
+		isAsked.Store(true)
+		return isCleared.Load()
+	}
+	r.PaceCopy = func(int) bool { return true }
 	r.Position = r.Source.Resnapshot(r.Position)
 	m.maxRows = 10
 	m.start()
-	m.probe(0)
+	for !isAsked.Load() {
+		m.probe(0)
+	}
 	m.probe(0)
 	if copyKind(r.Position) != connectors.TruncatingCopy {
 		t.Fatalf("the copy has begun: %s", r.Position)

@@ -59,10 +59,18 @@ func (t *capture) isDue(othersFollow bool) bool {
 	if !t.at.Copying || wall.Now().Before(t.postponed.until) {
 		return false
 	}
-	if othersFollow && t.Clear != nil && t.delivered.awaitsTruncation() {
+	if othersFollow && t.isClearing && t.delivered.awaitsTruncation() {
 		return t.Clear()
 	}
 	return true
+}
+
+// beginClearing reports whether a copy must wait until the engine has retracted the table's earlier
+// rows. It is called once a snapshot has returned rows. Any earlier, a sink could lack the table for
+// as long as the snapshot waits for a lock.
+func (f *feed) beginClearing(t *capture, turn *copyTurn) bool {
+	t.isClearing = t.Clear != nil && t.at.awaitsTruncation() && f.takesTurns(turn) && !t.Clear()
+	return t.isClearing
 }
 
 // markDue selects the tables that a session copies, and reports whether there are any.

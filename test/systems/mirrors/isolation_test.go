@@ -218,8 +218,8 @@ func TestLostSlotFailsNoView(t *testing.T) {
 	r.run("shop")
 }
 
-// The rows of a large table are retracted before its new copy begins, while the log advances.
-func TestReplacedRowsAreRetractedBesideTheLog(t *testing.T) {
+// The rows of a large table stay for as long as its new snapshot waits, or a sink could lack them.
+func TestReplacedRowsStayUntilTheSnapshotBegins(t *testing.T) {
 	db := servertest.StartPostgres(t).Database(t) // The lock delays the snapshots of all databases.
 	t.Parallel()
 	t.Cleanup(db.DropSlots)
@@ -232,12 +232,15 @@ func TestReplacedRowsAreRetractedBesideTheLog(t *testing.T) {
 	other := db.For(t)
 	other.Exec("begin", "lock table a")
 	p := r.background(run.Run)
-	tier.Wait(t, "all rows to be retracted", func() bool {
-		isCleared := func(c *pb.OperatorCounts) bool { return c.RowsOut == 2*rows }
-		return slices.ContainsFunc(r.Manifest().GetOperators(), isCleared)
-	})
-	db.Exec("insert into z values (7)")
-	r.expect("set max_staleness = 0; table meters.of_z", "7")
+	for i := 1; i <= 3; i++ {
+		db.Exec("delete from z", fmt.Sprintf("insert into z values (%d)", i))
+		r.await(func() string {
+			return strings.TrimPrefix(r.ask("set max_staleness = 0; table meters.of_z"), fmt.Sprint(i))
+		}, p)
+	}
+	if slices.ContainsFunc(r.Manifest().Operators, func(c *pb.OperatorCounts) bool { return c.RowsOut > rows }) {
+		t.Error("rows have been retracted")
+	}
 	r.expect("table meters.of_a", fmt.Sprint(rows))
 	p.Kill()
 	other.Exec("commit")
