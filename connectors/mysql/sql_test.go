@@ -12,6 +12,7 @@ import (
 
 	allconnectors "github.com/sabot-stream/sabot/connectors/all"
 	sqlsession "github.com/sabot-stream/sabot/internal/sql/session"
+	"github.com/sabot-stream/sabot/internal/testutil/runtest"
 	"github.com/sabot-stream/sabot/internal/testutil/servertest"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/objstore/mem"
@@ -307,4 +308,25 @@ func TestADroppedColumnFailsOnlyItsView(t *testing.T) {
 	tier.Wait(t, "the job to run", func() bool { return has("4") })
 	db.Exec("alter table t drop b", "update t set n = 5")
 	tier.Wait(t, "the job to continue", func() bool { return has("5") || t.Failed() })
+}
+
+func TestBadInsertFailsOnlyWhereItIsUsed(t *testing.T) {
+	onBoth(t, func(t *testing.T, db *session) {
+		db.Exec("set sql_mode = ''", "create table t (id int primary key, name text charset latin1, day date)",
+			"insert into t values (1, 'é', '2026-01-01'), (2, 'é', '0000-00-00')")
+		w := &runtest.Workspace{T: t, Dir: t.TempDir(), Connectors: allconnectors.Connectors()}
+		w.Text = `create table t with (connector = 'mysql', url = '` + db.URL + `', table = 't', inserts_only = true);
+			create materialized view names as select id from t where name = 'é';
+			create materialized view days as select id, day from t`
+		w.Expect("run --until-idle", 0)
+		db.Exec("insert into t values (3, 'é', '0000-00-00')")
+		w.Expect("run --until-idle", 0)
+		w.WantView("names", 3, 0, "")
+		w.WantView("days", 1, 2, "0000-00-00")
+
+		w.Edit("inserts_only", "zero_dates = 'null', inserts_only")
+		w.Expect("dead-letters replay --until-idle", 0, "Replayed 2 records")
+		w.WantView("names", 3, 0, "")
+		w.WantView("days", 3, 0, "")
+	})
 }

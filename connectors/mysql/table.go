@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
@@ -179,9 +180,7 @@ func (t *table) isKey(c int) bool { return !t.insertsOnly && slices.Contains(t.k
 
 // explain describes an error of the writer of column c.
 func (t *table) explain(c int, row []column.Cell, err error) (reason, remedy string) {
-	w := t.writers[c]
-	reason = fmt.Sprintf("column %q of type %s: %.60q %v", w.Name, types.Name(t.Schema.Field(c).Type),
-		w.Format(row[c]), err)
+	reason = describeMisfit(t.writers[c], t.Schema.Field(c).Type, row[c], err)
 	remedy = "correct the row in the table"
 	switch {
 	case errors.Is(err, column.ErrZeroDate) && !t.zeroDatesAsNull:
@@ -192,6 +191,10 @@ func (t *table) explain(c int, row []column.Cell, err error) (reason, remedy str
 		remedy += ", or add the column to the mirror's exclude option"
 	}
 	return reason, remedy
+}
+
+func describeMisfit(w *column.Writer, as arrow.DataType, v column.Cell, err error) string {
+	return fmt.Sprintf("column %q of type %s: %.60q %v", w.Name, types.Name(as), w.Format(v), err)
 }
 
 // reject records a row as a bad record.
@@ -206,6 +209,10 @@ func (t *table) reject(c int, row []column.Cell, err error) {
 	bad := connectors.BadRecord{Raw: raw[:min(len(raw), 64<<10)], Column: t.writers[c].Name}
 	bad.Position = "table " + t.name.String()
 	bad.Reason, bad.Remedy = t.explain(c, row, err)
+	if t.insertsOnly {
+		bad.Context = t.save(row)
+		bad.Row = t.changes.Len() + 1
+	}
 	t.bad = append(t.bad, bad)
 }
 
