@@ -112,10 +112,22 @@ func (s Source) openAvro(path string, in input, schema *arrow.Schema, req connec
 		topic.Described = req.Described
 	}
 	r, err := s.container().NewReader(io.NewSectionReader(in, 0, in.Size()), topic, schema, at, req.MaxRows)
-	if paced, ok := r.(formats.PacedReader); ok && err == nil {
+	if err != nil {
+		return nil, readError(path, err)
+	}
+	if checked := s.checkedColumns(req); checked.NumFields() > 0 { // A new reader resolves the types.
+		unused, err := s.container().NewReader(io.NewSectionReader(in, 0, in.Size()), topic, checked, "", 1)
+		if err == nil {
+			err = unused.Close()
+		}
+		if err != nil {
+			return nil, errors.Join(readError(path, inUnusedColumn(err)), r.Close())
+		}
+	}
+	if paced, ok := r.(formats.PacedReader); ok {
 		paced.SetPace(req.Pace)
 	}
-	return &avroReader{r, path, in}, readError(path, err)
+	return &avroReader{r, path, in}, nil
 }
 
 // avroReader owns the input of a container's reader, and names it in errors.

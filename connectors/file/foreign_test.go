@@ -258,7 +258,7 @@ func TestRowNumbersOfConcatenatedDocuments(t *testing.T) {
 	place(t, dir, "a.json", []byte(`{"n":1}{"n":"bad"}{"n":2}{"n":3}`))
 	s := file.Source{URL: dir, Schema: declare("n int64", "_row int64")}
 	for _, chunk := range []int{1, 2, 100} {
-		if got := readColumns(t, s, chunk, "n", "_row"); !slices.Equal(got, []string{"1 1", "2 2", "3 3"}) {
+		if got := readColumns(t, s, chunk, "n", "_row"); !slices.Equal(got, []string{"1 1", "2 3", "3 4"}) {
 			t.Errorf("in chunks of %d, the rows are %v", chunk, got)
 		}
 	}

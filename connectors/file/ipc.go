@@ -12,7 +12,6 @@ import (
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/connectors"
-	"github.com/sabot-stream/sabot/connectors/internal/conform"
 	"github.com/sabot-stream/sabot/internal/codec/parquet/arrowcheck"
 )
 
@@ -114,6 +113,7 @@ type arrowReader struct {
 	path    string
 	in      *arrowFile
 	schema  *arrow.Schema
+	check   typeCheck
 	maxRows int
 	pace    connectors.Pace
 	row     int64
@@ -124,7 +124,7 @@ type arrowReader struct {
 	length  int64             // rows in the current batch
 }
 
-func openArrow(path string, file input, schema *arrow.Schema, req connectors.OpenRequest,
+func openArrow(path string, file input, schema, checked *arrow.Schema, req connectors.OpenRequest,
 	at connectors.Position) (*arrowReader, error) {
 	row, err := rowPosition(path, at)
 	if err != nil {
@@ -137,7 +137,11 @@ func openArrow(path string, file input, schema *arrow.Schema, req connectors.Ope
 	if err := checkColumns(path, schema, in.schema()); err != nil {
 		return nil, errors.Join(err, in.close())
 	}
-	return &arrowReader{path: path, in: in, schema: schema, maxRows: req.MaxRows, pace: req.Pace,
+	check, err := newTypeCheck(path, checked, schema, in.schema())
+	if err != nil {
+		return nil, errors.Join(err, in.close())
+	}
+	return &arrowReader{path: path, in: in, schema: schema, check: check, maxRows: req.MaxRows, pace: req.Pace,
 		row: row, skip: row}, nil
 }
 
@@ -176,7 +180,7 @@ func (r *arrowReader) Read(ctx context.Context) (c connectors.Chunk, err error) 
 		part.Release()
 		return connectors.Chunk{}, invalidf("read %s, rows %d to %d: %w", r.path, r.row-n+1, r.row, err)
 	}
-	rows, err := conform.Batch(part, r.schema, false)
+	rows, err := r.check.convert(part, r.schema, false)
 	if err != nil {
 		return connectors.Chunk{}, invalidf("read %s: %w", r.path, err)
 	}

@@ -1,6 +1,7 @@
 package file
 
 import (
+	"encoding/json"
 	"fmt"
 	"regexp"
 	"strconv"
@@ -18,7 +19,7 @@ import (
 // the rows of files whose names sort by time, as those of AWS DMS do.
 const (
 	FileColumn = "_file" // string: the file's path, or the object's URL without parameters
-	RowColumn  = "_row"  // int64: counts the rows of a file from 1, without its bad records
+	RowColumn  = "_row"  // int64: counts the records of a file from 1, including bad ones
 )
 
 var metadataColumns = metadata.Columns{
@@ -65,13 +66,25 @@ func withCount(at connectors.Position, rows int64) connectors.Position {
 	return own
 }
 
-// rowNumbers returns n consecutive numbers that follow last. The caller releases them.
-func rowNumbers(last, n int64) arrow.Array {
+// numberedContext is the connectors.BadRecord.Context of a job that reads RowColumn.
+type numberedContext struct {
+	Row    int64           `json:"row"`
+	Format json.RawMessage `json:"format"` // the context that the file's reader has set
+}
+
+// numberRecords numbers the records of a chunk, which follow the record last. It adds the numbers of bad
+// records to their contexts, and returns those of the n rows, which the caller releases.
+func numberRecords(last, n int64, bad []connectors.BadRecord) arrow.Array {
 	b := array.NewInt64Builder(memory.DefaultAllocator)
 	defer b.Release()
 	b.Reserve(int(n))
-	for i := range n {
-		b.UnsafeAppend(last + 1 + i)
+	for i := range n + int64(len(bad)) {
+		if len(bad) == 0 || bad[0].Row > b.Len()+1 {
+			b.Append(last + 1 + i)
+			continue
+		}
+		bad[0].Context, _ = json.Marshal(numberedContext{last + 1 + i, bad[0].Context}) // A context is valid JSON.
+		bad = bad[1:]
 	}
 	return b.NewArray()
 }

@@ -21,6 +21,7 @@ type parquetReader struct {
 	in         input
 	scanner    *parquet.Scanner // nil after Close
 	schema     *arrow.Schema
+	check      typeCheck
 	opts       parquet.ScanOptions
 	pace       connectors.Pace
 	row, total int64
@@ -30,7 +31,7 @@ type parquetReader struct {
 }
 
 func openParquet(
-	path string, in input, schema *arrow.Schema, req connectors.OpenRequest, at connectors.Position,
+	path string, in input, schema, checked *arrow.Schema, req connectors.OpenRequest, at connectors.Position,
 ) (*parquetReader, error) {
 	row, err := rowPosition(path, at)
 	if err != nil {
@@ -43,11 +44,15 @@ func openParquet(
 	if err := checkColumns(path, schema, f.Schema()); err != nil {
 		return nil, err
 	}
+	check, err := newTypeCheck(path, checked, schema, f.Schema())
+	if err != nil {
+		return nil, err
+	}
 	o := parquet.ScanOptions{StartRow: row, MaxRows: req.MaxRows, Remote: remoteFileOf(in)}
 	o.Dictionaries = req.Dictionaries && req.Predicate == nil
 	var floors parquet.TimeFloors
-	for _, c := range schema.Fields() {
-		at, t, _ := conform.Find(c, f.Schema()) // checkColumns has found it
+	for _, c := range check.addTo(schema) {
+		at, t, _ := conform.Find(c, f.Schema()) // The file is known to have it.
 		if c.Name == req.TimeColumn && c.Type.ID() == arrow.TIMESTAMP {
 			if floors, err = f.TimeFloors(at); err != nil {
 				return nil, err
@@ -55,11 +60,11 @@ func openParquet(
 		}
 		o.Columns, o.Types = append(o.Columns, at), append(o.Types, t)
 	}
-	if req.Predicate != nil {
+	if req.Predicate != nil && check == nil { // The check needs the values of all rows.
 		pushDownFilter(&o, req.Predicate, schema)
 	}
 	s, err := f.Scan(o)
-	return &parquetReader{path: path, in: in, scanner: s, schema: schema, opts: o, pace: req.Pace,
+	return &parquetReader{path: path, in: in, scanner: s, schema: schema, check: check, opts: o, pace: req.Pace,
 		row: row, total: f.NumRows(), floors: floors}, err
 }
 
@@ -112,7 +117,7 @@ func (r *parquetReader) Read(ctx context.Context) (c connectors.Chunk, err error
 	c.After, c.Done = connectors.Position(fmt.Sprintf("row %d", r.row)), float64(r.row)/float64(max(1, r.total))
 	c.NotBefore = r.floors.From(r.row)
 	c.Selection, r.selection = batch.SplitSelection(r.selection, int(part.NumRows()))
-	if c.Rows, err = conform.Batch(part, r.schema, r.opts.Dictionaries); err != nil {
+	if c.Rows, err = r.check.convert(part, r.schema, r.opts.Dictionaries); err != nil {
 		return c, fmt.Errorf("read %s: %w", r.path, err)
 	}
 	return c, nil

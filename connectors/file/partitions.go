@@ -129,15 +129,14 @@ func (s Source) openSplit(ctx context.Context, req connectors.OpenRequest) (conn
 	}
 	release(columns)
 	s.known = slices.DeleteFunc(slices.Clone(s.known), s.isVirtual)
-	own, stored := s.withoutVirtual(schema), s
+	own := s.withoutVirtual(schema)
 	hasVirtual := own.NumFields() < schema.NumFields()
 	if own.NumFields() == 0 && hasVirtual { // a reader needs a column to count the rows
 		if own, err = s.anyColumn(ctx, path, nil); err != nil {
 			return nil, err
 		}
-		stored.Schema, stored.Like = nil, nil // a CSV file need not have it
 	}
-	file, absent, err := stored.openPresent(ctx, req, own, req.Split, at)
+	file, absent, err := s.openPresent(ctx, req, own, req.Split, at)
 	if err != nil {
 		return nil, err
 	}
@@ -200,8 +199,11 @@ func release(columns map[string]arrow.Array) {
 	}
 }
 
-// anyColumn returns a column with which to count a file's rows. For text formats it is a dummy
-// column that is always null. A non-nil among restricts the choice.
+// dummyColumn is null in all records of a text file.
+const dummyColumn = "\x00"
+
+// anyColumn returns a column with which to count a file's rows. For text formats it is dummyColumn.
+// A non-nil among restricts the choice.
 func (s Source) anyColumn(ctx context.Context, path string, among []string) (*arrow.Schema, error) {
 	f, err := formatOf(path, s.Format)
 	if err != nil {
@@ -212,7 +214,7 @@ func (s Source) anyColumn(ctx context.Context, path string, among []string) (*ar
 		return nil, err
 	}
 	if f.isText() {
-		return arrow.NewSchema([]arrow.Field{{Name: "\x00", Type: arrow.BinaryTypes.String, Nullable: true}}, nil), nil
+		return arrow.NewSchema([]arrow.Field{{Name: dummyColumn, Type: types.String, Nullable: true}}, nil), nil
 	}
 	for _, c := range batch.NormalizeSchema(schema).Fields() {
 		if batch.Supported(c.Type) && (among == nil || slices.Contains(among, c.Name)) {
@@ -232,16 +234,22 @@ type constantReader struct {
 	more    func(rows int) (map[string]arrow.Array, error)
 
 	counts    bool     // the schema has RowColumn
-	counted   int64    // rows before the next chunk
+	counted   int64    // records before the next chunk
 	namesakes []string // see Source.namesakes; nil after the first rows
 }
 
 // Read implements connectors.Reader.
 func (r *constantReader) Read(ctx context.Context) (connectors.Chunk, error) {
 	c, err := r.guardedReader.Read(ctx)
-	before := r.counted
+	var n int64
 	if c.Rows != nil {
-		r.counted += c.Rows.NumRows()
+		n = c.Rows.NumRows()
+	}
+	var numbers arrow.Array
+	if r.counts {
+		numbers = numberRecords(r.counted, n, c.Bad)
+		defer numbers.Release()
+		r.counted += n + int64(len(c.Bad))
 	}
 	if r.counts && c.After != "" {
 		c.After = withCount(c.After, r.counted)
@@ -249,7 +257,7 @@ func (r *constantReader) Read(ctx context.Context) (connectors.Chunk, error) {
 	if c.Rows == nil {
 		return c, err
 	}
-	own, n := c.Rows, c.Rows.NumRows()
+	own := c.Rows
 	defer own.Release()
 	if n > r.rows {
 		columns, err := r.more(int(n))
@@ -267,8 +275,7 @@ func (r *constantReader) Read(ctx context.Context) (connectors.Chunk, error) {
 			continue
 		}
 		if r.counts && f.Name == RowColumn {
-			all[i] = rowNumbers(before, n)
-			defer all[i].Release()
+			all[i] = numbers
 			continue
 		}
 		all[i] = own.Column(own.Schema().FieldIndices(f.Name)[0])

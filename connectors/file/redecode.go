@@ -18,14 +18,14 @@ func (s Source) Redecode(ctx context.Context, req connectors.OpenRequest) (
 	if _, err := s.partitionsOf(path, req.Schema, 1); err != nil {
 		return nil, err
 	}
-	if req.Schema.HasField(RowColumn) && s.hasMetadata(RowColumn) {
-		return nil, invalidf("the job reads %s, which a bad record does not have: deliver the row in a new file",
-			RowColumn)
-	}
 	all := formats.Columns(formats.Marked(req.Schema, s.Schema))
 	stored := slices.DeleteFunc(slices.Clone(all), func(c formats.Column) bool { return s.isVirtual(c.Name) })
 	decoders := map[string]formats.Decoder{} // by context, since a file may have been replaced
 	return func(to *batch.Builder, raw, saved []byte) (err error) {
+		var numbered numberedContext
+		if json.Unmarshal(saved, &numbered) == nil && numbered.Row > 0 {
+			saved = numbered.Format
+		}
 		d := decoders[string(saved)]
 		if d == nil {
 			if d, err = s.decoderOf(ctx, req, path, saved, stored); err != nil {
@@ -37,7 +37,12 @@ func (s Source) Redecode(ctx context.Context, req connectors.OpenRequest) (
 			if !s.isVirtual(c.Name) {
 				continue
 			}
-			if s.hasMetadata(c.Name) {
+			if c.Name == RowColumn && s.hasMetadata(c.Name) {
+				if numbered.Row == 0 {
+					return connectors.ErrNoContext
+				}
+				to.AppendInt(c.At, numbered.Row)
+			} else if s.hasMetadata(c.Name) {
 				to.AppendString(c.At, path)
 			} else if value, _ := partitionValue(path, c.Name); value == nil {
 				to.AppendNull(c.At)
@@ -79,10 +84,5 @@ func (s Source) decoderOf(ctx context.Context, req connectors.OpenRequest, path 
 	if err := s.respell(path, was.Header); err != nil {
 		return nil, err
 	}
-	for _, c := range columns {
-		if err := s.checkHeader(path, stringColumns([]string{c.Name}), was.Header); err != nil {
-			return nil, err
-		}
-	}
-	return s.csvFormat().NewDecoder(ctx, formats.Topic{Columns: stringColumns(was.Header)}, columns)
+	return s.newCSVDecoder(ctx, path, was.Header, columns)
 }

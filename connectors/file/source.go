@@ -57,6 +57,7 @@ type Source struct {
 	described *arrow.Schema       // their types
 	observe   func(record []byte) // takes the sampled records in place of type inference
 	bucket    *bucketCall         // set by connect
+	isQueried bool                // set by Current: the rows serve only one query
 }
 
 // CSVOptions describe the format of CSV files.
@@ -384,11 +385,11 @@ func (s Source) openFile(
 	}
 	switch f {
 	case Parquet:
-		return openParquet(path, in, formats.Marked(schema, s.Schema), req, at)
+		return openParquet(path, in, formats.Marked(schema, s.Schema), s.checkedColumns(req), req, at)
 	case Avro:
 		return s.openAvro(path, in, schema, req, at)
 	case Arrow:
-		return openArrow(path, in, formats.Marked(schema, s.Schema), req, at)
+		return openArrow(path, in, formats.Marked(schema, s.Schema), s.checkedColumns(req), req, at)
 	}
 	return s.openTextFile(ctx, req, path, in, schema, was, at, changed != nil)
 }
@@ -435,5 +436,6 @@ func (s Source) Current() connectors.Current {
 	s.Watch = 0
 	s.Settle = 0
 	s.Order = ""
+	s.isQueried = true
 	return connectors.Current{Source: s}
 }

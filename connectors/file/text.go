@@ -102,9 +102,6 @@ func (r *textReader) begin(ctx context.Context) error {
 	}
 	// CSV fields are matched by header name, because the column order may differ between files.
 	names := r.columns.names
-	if err := r.source.checkHeader(r.in.path, r.schema, names); err != nil {
-		return err
-	}
 	if known := r.source.known; known != nil {
 		r.extraColumns = slices.DeleteFunc(slices.Clone(names),
 			func(n string) bool { return slices.Contains(known, n) })
@@ -113,8 +110,7 @@ func (r *textReader) begin(ctx context.Context) error {
 		return invalidf("read %s: its header has none of the source's columns", r.in.path)
 	}
 	r.blank = len(names) == 1 && r.schema.Field(0).Nullable
-	topic.Columns = stringColumns(names)
-	r.decode, err = r.source.csvFormat().NewDecoder(ctx, topic, all)
+	r.decode, err = r.source.newCSVDecoder(ctx, r.in.path, names, all)
 	return err
 }
 
@@ -319,23 +315,36 @@ func (s Source) csvFormat() formats.CSV { return formats.CSV{Comma: s.CSV.Comma,
 
 func (s Source) comma() byte { return s.csvFormat().Separator() }
 
-// checkHeader checks that a CSV file has all declared columns. An inferred schema is the union of
-// all files, so a file may lack some of its columns.
-func (s Source) checkHeader(path string, schema *arrow.Schema, header []string) error {
-	if s.Schema == nil && s.Like == nil {
-		return nil
+// newCSVDecoder returns a decoder for some columns of a file. A declared column that the header lacks is
+// a bad value in every record, so that it fails only the results that use it. An inferred column is null
+// instead, because an inferred schema is the union of all files.
+func (s Source) newCSVDecoder(ctx context.Context, path string, header []string, columns []formats.Column) (
+	formats.Decoder, error) {
+	declared, err := s.declared()
+	if err != nil {
+		return nil, err
 	}
-	for _, f := range schema.Fields() {
-		if slices.Contains(header, f.Name) {
+	for _, c := range columns {
+		if declared == nil || c.Name == dummyColumn || slices.Contains(header, c.Name) {
 			continue
 		}
-		if _, inFolder := partitionValue(path, f.Name); inFolder {
-			return undeclaredPartition(path, f.Name)
+		if _, inFolder := partitionValue(path, c.Name); inFolder {
+			return nil, undeclaredPartition(path, c.Name)
 		}
-		return invalidf("read %s: its header has no column %q%s", path, f.Name, base.DidYouMean(f.Name, header))
+		lacks := fmt.Sprintf("header has no column %q%s", c.Name, base.DidYouMean(c.Name, header))
+		if !slices.ContainsFunc(header, declared.HasField) { // The file does not belong to the source.
+			return nil, invalidf("read %s: its %s", path, lacks)
+		}
+		return rejectingDecoder{&formats.Bad{Reason: "the file's " + lacks, Column: c.Name}}, nil
 	}
-	return nil
+	return s.csvFormat().NewDecoder(ctx, formats.Topic{Columns: stringColumns(header)}, columns)
 }
+
+// rejectingDecoder rejects every record for the same reason.
+type rejectingDecoder struct{ why *formats.Bad }
+
+// Decode implements formats.Decoder.
+func (d rejectingDecoder) Decode(context.Context, *batch.Builder, []byte) error { return d.why }
 
 // badRecord describes an undecodable record and suggests the source option that may fix it.
 func (r *textReader) badRecord(rec []byte, whole bool, line int64, err error) connectors.BadRecord {

@@ -114,3 +114,24 @@ func Declarable(stored, declared arrow.DataType) bool {
 	}
 	return stored.ID() == arrow.TIMESTAMP && declared.ID() == arrow.TIMESTAMP
 }
+
+// AlwaysFits reports whether the types alone show that Batch accepts all valid values of a column.
+func AlwaysFits(stored, to arrow.DataType) bool {
+	from := batch.Canonical(stored)
+	switch {
+	case from == nil:
+		return false
+	case from.ID() == arrow.STRUCT && to.ID() == arrow.STRUCT:
+		for _, f := range to.(*arrow.StructType).Fields() {
+			if has, ok := from.(*arrow.StructType).FieldByName(f.Name); ok && !AlwaysFits(has.Type, f.Type) {
+				return false
+			}
+		}
+		return true
+	case types.IsNested(from) && from.ID() == to.ID():
+		return slices.EqualFunc(types.Children(from), types.Children(to), AlwaysFits)
+	case arrow.IsSignedInteger(from.ID()) && arrow.IsSignedInteger(to.ID()):
+		return arrow.TypeEqual(promote(from, to), to)
+	}
+	return arrow.TypeEqual(from, to) || (from.ID() == arrow.TIMESTAMP && to.ID() == arrow.TIMESTAMP)
+}
