@@ -3,6 +3,9 @@ package edit
 import (
 	"slices"
 
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/operators"
 	"github.com/sabot-stream/sabot/internal/plan"
@@ -159,7 +162,8 @@ func (m *merger) scan(n *plan.Node) *placed {
 		if columns == nil || (len(columns) < len(s.Columns) && !m.readsStream.has(s)) {
 			continue
 		}
-		if len(columns) < len(s.Columns) && m.losesRecordsForOthers(s, n) {
+		mayBeWider := len(columns) < len(s.Columns) || (m.readsStream.has(s) && slices.ContainsFunc(s.Columns, hasStruct))
+		if mayBeWider && m.losesRecordsForOthers(s, n) {
 			continue
 		}
 		table := m.keep(s)
@@ -172,16 +176,17 @@ func (m *merger) scan(n *plan.Node) *placed {
 	return nil
 }
 
-// losesRecordsForOthers reports whether a stored node, which has more columns than n, may lack
+// hasStruct reports whether a column has fields, of which a result may use only some.
+func hasStruct(c plan.Column) bool {
+	t, err := types.FromArrowName(c.Type)
+	return err == nil && types.Contains(t, func(t arrow.DataType) bool { return t.ID() == arrow.STRUCT })
+}
+
+// losesRecordsForOthers reports whether a stored node, which has more values than n, may lack
 // records of a stream because of values that only another result uses.
 func (m *merger) losesRecordsForOthers(s, n *plan.Node) bool {
 	if !slices.ContainsFunc(m.stored.Downstream(s), func(x *plan.Node) bool { return m.successor[x] != nil }) {
 		return false // It belongs to the earlier query of the same result.
-	}
-	for _, source := range m.next.upstream(n, isSource) {
-		if connectors.OfSource(source.Impl).Transient {
-			return false // Without the stored rows, n would lack all earlier records.
-		}
 	}
 	if s.View != nil {
 		return true

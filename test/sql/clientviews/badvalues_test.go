@@ -88,7 +88,9 @@ func TestBadValueOfANeighborThatCouldShareOperators(t *testing.T) {
 			neighbor: "a.id * b.id, a.zip + b.zip as z from t a join t b using (k)", want: "36"},
 		"stored groups": {view: "sum(id) from t group by k", neighbor: "sum(id), max(zip) from t group by k",
 			isAddedLater: true, want: "6"},
-		"stored view": {view: "sum(id) from t", neighbor: "id, zip from t", isAddedLater: true, want: "6"},
+		"stored view":   {view: "sum(id) from t", neighbor: "id, zip from t", isAddedLater: true, want: "6"},
+		"stored struct": {view: "sum((size).kg) from t", neighbor: "size from t", isAddedLater: true, want: "3"},
+		"row number":    {columns: ", _row bigint", view: "sum(id * _row) from t", neighbor: "zip from t", want: "14"},
 		// Only the bad record closes the window.
 		"watermark": {columns: ", at as to_timestamp(id % 3), watermark for at as at", neighbor: "id from t",
 			view: "sum(zip) from tumble(t, interval '2 seconds') group by window_start",
