@@ -88,7 +88,8 @@ func (n *Node) ShufflesAtForks() (shuffles []*Node) {
 // isRowWise reports whether n has no state, and emits the result of each row at once.
 func (n *Node) isRowWise() bool {
 	switch n.Spec.Kind {
-	case plan.KindFilter, plan.KindProject, plan.KindEventTime, plan.KindUnion, plan.KindTrim:
+	case plan.KindFilter, plan.KindProject, plan.KindEventTime, plan.KindUnion, plan.KindTrim,
+		plan.KindUnnest, plan.KindLookup, plan.KindCall:
 		return true
 	}
 	_, isFilter := n.Spec.Impl.(udf.FilterFunc) // Other Go functions pass no column on.
