@@ -10,6 +10,10 @@ type SourceCapabilities struct {
 	// address, and must omit secrets.
 	Location string
 	Columns  ColumnsOrigin
+	// Prunes lets a job request only the columns that it uses. It suits a Redecoder, and a source without
+	// bad values. Any other append-only source is asked for all of its columns, so that the records
+	// which one result loses do not depend on the columns that other results use.
+	Prunes bool
 
 	// DiscoverEvery is the interval between the calls of a Discoverer. Zero disables discovery.
 	DiscoverEvery time.Duration

@@ -152,7 +152,7 @@ type BadRecord struct {
 	// Incomplete says why Raw is not exactly one whole record, which rules out a replay.
 	Incomplete string
 	// Row is the number that the record's row would have in Chunk.Rows, counted from 1. If a
-	// Redecoder sets both Row and Column, the results that use none of the bad values still get the row.
+	// Redecoder sets it, the results that use none of the bad values still get the row.
 	Row int
 }
 

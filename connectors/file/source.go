@@ -95,6 +95,7 @@ func (s Source) Capabilities() connectors.SourceCapabilities {
 		OrderedSplits: true,
 		StrictOrder:   s.Order != "",
 		Changes:       s.Debezium,
+		Prunes:        true,
 	}
 }
 

@@ -61,6 +61,7 @@ func (s Source) Capabilities() connectors.SourceCapabilities {
 		Transient: true,
 		Listen:    s.Listen,
 		Columns:   connectors.DeclaredIf(s.Schema != nil || s.Like != nil),
+		Prunes:    true,
 	}
 }
 

@@ -52,7 +52,11 @@ const (
 
 // Capabilities implements connectors.Source.
 func (s Source) Capabilities() connectors.SourceCapabilities {
-	c := connectors.SourceCapabilities{Location: s.location(), Columns: connectors.DeclaredIf(s.Columns != nil)}
+	c := connectors.SourceCapabilities{
+		Location: s.location(),
+		Columns:  connectors.DeclaredIf(s.Columns != nil),
+		Prunes:   true,
+	}
 	if s.OnChange == Follow {
 		c.Location += " as a changelog" // its positions mean nothing to a source of appends
 		c.Capture = &connectors.Capture{Log: s.location(), UnenforcedKey: true}

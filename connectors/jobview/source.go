@@ -50,6 +50,7 @@ func (s Source) Capabilities() connectors.SourceCapabilities {
 	return connectors.SourceCapabilities{
 		Location: s.address().String(),
 		Capture:  &connectors.Capture{Log: log, InsertsOnly: s.InsertsOnly},
+		Prunes:   true,
 	}
 }
 

@@ -90,6 +90,7 @@ func (s Source) Capabilities() connectors.SourceCapabilities {
 		StartsAtEnd:   s.Start.latest,
 		Backlog:       connectors.ProbedBacklog,
 		Columns:       connectors.DeclaredIf(s.Schema != nil || s.Like != nil),
+		Prunes:        true,
 	}
 }
 

@@ -85,6 +85,7 @@ func (s Source) Capabilities() connectors.SourceCapabilities {
 		StartsAtEnd:   s.Start == Latest,
 		Backlog:       connectors.ProbedBacklog,
 		Columns:       connectors.DeclaredIf(s.Schema != nil || s.Like != nil),
+		Prunes:        true,
 	}
 }
 

@@ -125,7 +125,7 @@ func (s tableSource) Capabilities() connectors.SourceCapabilities {
 	if s.keepsTable() {
 		capture.Refresh, capture.Repair = s.refresh, s.repair
 	}
-	return connectors.SourceCapabilities{Location: s.String(), Capture: capture}
+	return connectors.SourceCapabilities{Location: s.String(), Capture: capture, Prunes: true}
 }
 
 // String leaves out the server, whose address may change.

@@ -80,7 +80,7 @@ func (s Source) check() error {
 
 // Capabilities implements connectors.Source.
 func (s Source) Capabilities() connectors.SourceCapabilities {
-	return connectors.SourceCapabilities{Location: s.location()}
+	return connectors.SourceCapabilities{Location: s.location(), Prunes: true}
 }
 
 // location names everything that the rows depend on.

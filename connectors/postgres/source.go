@@ -64,7 +64,7 @@ func (s Source) Capabilities() connectors.SourceCapabilities {
 		capture.Refresh, capture.Repair = s.refresh, s.repair
 	}
 	// The location leaves out the server, whose address may change.
-	return connectors.SourceCapabilities{Location: "postgres " + name + " " + s.Table, Capture: capture}
+	return connectors.SourceCapabilities{Location: "postgres " + name + " " + s.Table, Capture: capture, Prunes: true}
 }
 
 // String returns the identity, which has no password.

@@ -65,6 +65,7 @@ func (s source) Capabilities() connectors.SourceCapabilities {
 		Backlog:  connectors.OpenEndedBacklog,
 		// A second reader of a queue would take messages away from the first.
 		Transient: s.has("committed"),
+		Prunes:    true,
 	}
 	if s.has("splits") {
 		c.DiscoverEvery = s.discoverEvery

@@ -76,7 +76,12 @@ func (s *source) capture() bool {
 
 // Capabilities implements connectors.Source. It keeps those that affect the plan.
 func (s *source) Capabilities() connectors.SourceCapabilities {
-	c := connectors.SourceCapabilities{Location: "test " + s.name, Fixed: true, Changes: s.original.Changes}
+	c := connectors.SourceCapabilities{
+		Location: "test " + s.name,
+		Fixed:    true,
+		Changes:  s.original.Changes,
+		Prunes:   true,
+	}
 	if s.original.Capture != nil {
 		c.Capture = new(*s.original.Capture)
 		c.Capture.Refresh = nil

@@ -77,7 +77,9 @@ var fields = []arrow.Field{{Name: "key", Type: arrow.PrimitiveTypes.Int64},
 	{Name: "value", Type: arrow.PrimitiveTypes.Int64}}
 
 // Capabilities implements connectors.Source.
-func (generator) Capabilities() connectors.SourceCapabilities { return connectors.SourceCapabilities{} }
+func (generator) Capabilities() connectors.SourceCapabilities {
+	return connectors.SourceCapabilities{Prunes: true}
+}
 
 // Describe implements connectors.Source.
 func (s generator) Describe(context.Context, connectors.DescribeRequest) (*arrow.Schema, []connectors.Split, error) {

@@ -173,7 +173,7 @@ func (s *Sample) Open(_ context.Context, req connectors.OpenRequest) (connectors
 
 // Capabilities implements connectors.Source.
 func (s *Sample) Capabilities() connectors.SourceCapabilities {
-	return connectors.SourceCapabilities{TimeBounds: s.Source.Capabilities().TimeBounds}
+	return connectors.SourceCapabilities{TimeBounds: s.Source.Capabilities().TimeBounds, Prunes: true}
 }
 
 type sampleReader struct {

@@ -69,6 +69,7 @@ func (s sequence) Capabilities() connectors.SourceCapabilities {
 		Archives:      next.Archives,
 		Backlog:       next.Backlog,
 		TimeBounds:    s.timeBounds,
+		Prunes:        s.first.Capabilities().Prunes && next.Prunes,
 	}
 }
 

@@ -23,7 +23,7 @@ type Records struct {
 
 // Capabilities implements connectors.Source.
 func (r Records) Capabilities() connectors.SourceCapabilities {
-	return connectors.SourceCapabilities{Location: r.ID, Fixed: true}
+	return connectors.SourceCapabilities{Location: r.ID, Fixed: true, Prunes: true}
 }
 
 // Describe implements connectors.Source.

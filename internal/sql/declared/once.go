@@ -56,7 +56,7 @@ type currentRows struct {
 
 // Capabilities implements connectors.Source.
 func (currentRows) Capabilities() connectors.SourceCapabilities {
-	return connectors.SourceCapabilities{}
+	return connectors.SourceCapabilities{Prunes: true}
 }
 
 // Describe implements connectors.Source.

@@ -251,7 +251,9 @@ func (s source) table(rows int64) *algebra.Table {
 }
 
 // Capabilities implements connectors.Source.
-func (source) Capabilities() connectors.SourceCapabilities { return connectors.SourceCapabilities{} }
+func (source) Capabilities() connectors.SourceCapabilities {
+	return connectors.SourceCapabilities{Prunes: true}
+}
 
 // Describe implements connectors.Source.
 func (s source) Describe(context.Context, connectors.DescribeRequest) (*arrow.Schema, []connectors.Split, error) {

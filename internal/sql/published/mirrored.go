@@ -48,7 +48,7 @@ type mirroredSource struct {
 
 // Capabilities implements connectors.Source.
 func (mirroredSource) Capabilities() connectors.SourceCapabilities {
-	return connectors.SourceCapabilities{}
+	return connectors.SourceCapabilities{Prunes: true}
 }
 
 // Describe implements connectors.Source.

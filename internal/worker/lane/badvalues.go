@@ -63,7 +63,7 @@ func (l *sourceLane) newRouter(ctx context.Context, g *planner.Graph, in *source
 	}
 	r.isUniform = sync.OnceValue(func() bool {
 		for _, b := range r.branches() {
-			if !slices.EqualFunc(source.ColumnsFor(b).Fields(), in.schema.Fields(), pack.SameField) {
+			if !slices.EqualFunc(source.ColumnsFor(b).Fields(), in.requested().Fields(), pack.SameField) {
 				return false
 			}
 		}
@@ -246,9 +246,10 @@ func isOutage(err error) bool {
 	return base.KindOf(err) == base.Retry || errors.Is(err, context.Canceled)
 }
 
-// mayBeUsable reports whether a bad record may be good for results that read fewer columns.
+// mayBeUsable reports whether a bad record may be good for results that read fewer columns. It
+// need not name a column: a Protobuf decoder notices a malformed field only if it reads that field.
 func (in *sourceInput) mayBeUsable(bad connectors.BadRecord) bool {
-	return in.spec.Capture == nil && bad.Column != "" && bad.Row > 0 && bad.Incomplete == ""
+	return in.spec.Capture == nil && bad.Row > 0 && bad.Incomplete == ""
 }
 
 // usableRun is a sequence of adjacent bad records that the same branches can use.

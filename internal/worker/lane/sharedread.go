@@ -122,7 +122,7 @@ func (r *sharedRead) widen(req connectors.OpenRequest) connectors.OpenRequest {
 func (s *activeSplit) sharesReads() bool { return s.in.shared != nil && !s.alone }
 
 // mayConcernOneTwin reports whether a shared read may have failed because of a column that only some
-// twins read, as when a file lacks it. Each twin must then repeat the read with its own columns.
+// twins read, as when it is damaged. Each twin must then repeat the read with its own columns.
 func (s *activeSplit) mayConcernOneTwin(chunk connectors.Chunk, err error) bool {
 	if !s.sharesReads() || s.in.shared.isUniform {
 		return false
@@ -136,17 +136,8 @@ func (s *activeSplit) mayConcernOneTwin(chunk connectors.Chunk, err error) bool 
 	if s.in.normalized() { // Its bad records have bad keys, which all twins read.
 		return false
 	}
-	hasBadValues := false
-	for _, bad := range chunk.Bad {
-		if bad.Column != "" && !s.in.mayBeUsable(bad) {
-			return true
-		}
-		hasBadValues = hasBadValues || bad.Column != ""
-	}
-	if hasBadValues { // A file cannot decode the number of a row again, for example.
-		_, err = s.in.router.redecode(s.id, s.in.shared.schema)
-	}
-	return err != nil
+	isLostToAll := func(bad connectors.BadRecord) bool { return bad.Column != "" && !s.in.mayBeUsable(bad) }
+	return slices.ContainsFunc(chunk.Bad, isLostToAll)
 }
 
 // narrow returns the part of a chunk that one twin reads. The caller must release the rows of both.

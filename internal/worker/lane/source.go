@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/apache/arrow-go/v18/arrow/array"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/checkpoint"
@@ -322,6 +323,9 @@ func (l *sourceLane) take(s *activeSplit, chunk connectors.Chunk, first int64, o
 // process turns a record into a batch with event times and pushes it through the operator chain. It
 // releases rec. sel is the reader's selection, or nil, and first is the number of the first row.
 func (l *sourceLane) process(s *activeSplit, rec arrow.RecordBatch, sel []int32, first int64, now time.Time) error {
+	if s.in.unpruned != nil {
+		rec = selectColumns(rec, s.in.schema)
+	}
 	normalize := batch.Normalize
 	if s.in.dictionaries {
 		normalize = batch.NormalizeKeepDictionaries
@@ -374,6 +378,20 @@ func (l *sourceLane) process(s *activeSplit, rec arrow.RecordBatch, sel []int32,
 	}
 	s.collectTimes(now)
 	return nil
+}
+
+// selectColumns removes the columns that a schema lacks. It consumes rec, and the caller releases the
+// result.
+func selectColumns(rec arrow.RecordBatch, schema *arrow.Schema) arrow.RecordBatch {
+	defer rec.Release()
+	var fields []arrow.Field
+	var columns []arrow.Array
+	for _, f := range schema.Fields() {
+		for _, i := range rec.Schema().FieldIndices(f.Name) {
+			fields, columns = append(fields, rec.Schema().Field(i)), append(columns, rec.Column(i))
+		}
+	}
+	return array.NewRecordBatch(arrow.NewSchema(fields, nil), columns, rec.NumRows())
 }
 
 // times assigns the source's own event times, if it has any. It dead-letters rows with invalid times

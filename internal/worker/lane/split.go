@@ -5,12 +5,14 @@ import (
 	"context"
 	"fmt"
 	"math"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
@@ -21,6 +23,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/operators/stateless"
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/rows/schemacodec"
+	"github.com/sabot-stream/sabot/internal/worker/pack"
 	"github.com/sabot-stream/sabot/internal/worker/pushdown"
 	"github.com/sabot-stream/sabot/internal/worker/readerstate"
 	"github.com/sabot-stream/sabot/timers"
@@ -38,6 +41,7 @@ type sourceInput struct {
 	schema       *arrow.Schema // of the columns that are read
 	columns      []string      // all columns of the source
 	described    *arrow.Schema // their types, before field pruning
+	unpruned     *arrow.Schema // requested in place of schema, or nil; see connectors.SourceCapabilities.Prunes
 	sharedClient connectors.SharedClientFunc
 	live         bool                      // splits may be added, so the source does not end
 	high         base.Time                 // the watermark that the manifest records
@@ -114,6 +118,15 @@ func (in *sourceInput) setColumns(schema []byte) error {
 	in.described, in.columns = all, make([]string, all.NumFields())
 	for i, f := range all.Fields() {
 		in.columns[i] = f.Name
+	}
+	if in.spec.Capture != nil || in.impl.Capabilities().Prunes {
+		return nil
+	}
+	fields := slices.DeleteFunc(all.Fields(), func(f arrow.Field) bool { return !batch.Supported(f.Type) })
+	whole := batch.NormalizeSchema(arrow.NewSchema(fields, nil))
+	if !slices.EqualFunc(whole.Fields(), in.schema.Fields(), pack.SameField) {
+		in.unpruned = whole
+		in.where = nil // It is compiled for the pruned types.
 	}
 	return nil
 }
@@ -445,7 +458,7 @@ func (in *sourceInput) dropped(rows int) {
 // requested returns the columns that the source's reader returns.
 func (in *sourceInput) requested() *arrow.Schema {
 	if in.spec.Capture == nil {
-		return in.schema
+		return cmp.Or(in.unpruned, in.schema)
 	}
 	return changecodec.WithoutMarks(changecodec.WithoutColumns(in.schema), in.changes())
 }
