@@ -140,9 +140,8 @@ func FailureWarnings(failed []*pb.Result) (warnings []string) {
 	tables := 0
 	for _, r := range failed {
 		if r.Mirror == "" {
-			warnings = append(warnings, fmt.Sprintf("The %s %q has failed, and the job continues without it: %s\n"+
-				"To build it again, change its query, or fix the cause and start the job with --rebuild %[2]s.",
-				KindOfResult(r), r.Name, r.Failure.Error))
+			warnings = append(warnings, fmt.Sprintf("The %s %q has failed, and the job continues without it: %s\n%s",
+				KindOfResult(r), r.Name, r.Failure.Error, remedyFor(r)))
 		} else if tables++; tables <= maxWarnedTables { // its error ends with the remedy
 			warnings = append(warnings, fmt.Sprintf("The table %q is set aside: %s", r.Name, r.Failure.Error))
 		}
@@ -152,6 +151,14 @@ func FailureWarnings(failed []*pb.Result) (warnings []string) {
 			fmt.Sprintf("In all, %d tables are set aside. sabot status --tables has the reasons.", tables))
 	}
 	return warnings
+}
+
+func remedyFor(r *pb.Result) string {
+	if r.Failure.LosesInput {
+		return fmt.Sprintf("To build it from the input that remains, start the job with --rebuild %s --allow-state-loss.",
+			r.Name)
+	}
+	return fmt.Sprintf("To build it again, change its query, or fix the cause and start the job with --rebuild %s.", r.Name)
 }
 
 // FailureReason returns the first line of the error of a failed result, and "" for any other.

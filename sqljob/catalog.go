@@ -258,7 +258,11 @@ func (c catalog) sourceTable(name string, src *source, t *declared.Table, ref pl
 		return nil, err
 	}
 	c.columnsOf = s
-	if s.rows, err = declaration.Bind(s.described, binder.Env{Catalog: c, Zone: src.zone}); err != nil {
+	bind := declaration.Bind
+	if c.revision <= c.Earlier.Revision && planner.IsRereadWhole(s.input) {
+		bind = declaration.BindRemaining
+	}
+	if s.rows, err = bind(s.described, binder.Env{Catalog: c, Zone: src.zone}); err != nil {
 		return nil, err
 	}
 	table := &s.rows.Table

@@ -188,6 +188,7 @@ func (c *compiler) read(s *tableSource) (_ *plan.Node, err error) {
 	}
 	c.connectors[source] = s.connector()
 	c.RecordedInput(s.name).Table = s.rows.ID
+	c.RecordedInput(s.name).Derived = s.rows.Derived()
 	return c.nodes[s.name], nil
 }
 

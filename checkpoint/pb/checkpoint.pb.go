@@ -303,6 +303,7 @@ const (
 	Rejection_SOURCE              Rejection_Cause = 6 // a source cannot continue; the job can do without it only for client views
 	Rejection_CHANGED_TABLE       Rejection_Cause = 7 // a migration has changed a column or the key of a captured table
 	Rejection_LOST_INPUT          Rejection_Cause = 8 // like SOURCE, but a new snapshot of the captured table may be a remedy
+	Rejection_RETYPED_COLUMN      Rejection_Cause = 9 // like CHANGED_TABLE, but only the type of one column has changed
 )
 
 // Enum value maps for Rejection_Cause.
@@ -317,6 +318,7 @@ var (
 		6: "SOURCE",
 		7: "CHANGED_TABLE",
 		8: "LOST_INPUT",
+		9: "RETYPED_COLUMN",
 	}
 	Rejection_Cause_value = map[string]int32{
 		"OPERATOR":            0,
@@ -328,6 +330,7 @@ var (
 		"SOURCE":              6,
 		"CHANGED_TABLE":       7,
 		"LOST_INPUT":          8,
+		"RETYPED_COLUMN":      9,
 	}
 )
 
@@ -1021,7 +1024,7 @@ type ResultFailure struct {
 	Views      []string         `protobuf:"bytes,4,rep,name=views,proto3" json:"views,omitempty"`                   // the SQL views that the digest covers
 	MaxBad     float64          `protobuf:"fixed64,5,opt,name=max_bad,json=maxBad,proto3" json:"max_bad,omitempty"` // the limit on bad records at the time
 	Inputs     []*RequiredInput `protobuf:"bytes,7,rep,name=inputs,proto3" json:"inputs,omitempty"`
-	// Client views only: a new build may lack input that has expired meanwhile, so someone must ask for it.
+	// A new build may lack input that has expired meanwhile, so someone must ask for it.
 	LosesInput    bool   `protobuf:"varint,8,opt,name=loses_input,json=losesInput,proto3" json:"loses_input,omitempty"`
 	Savepoint     string `protobuf:"bytes,9,opt,name=savepoint,proto3" json:"savepoint,omitempty"` // with loses_input: the id of the pin that keeps the view's state
 	unknownFields protoimpl.UnknownFields
@@ -10959,12 +10962,12 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\x06behind\x18\f \x01(\tR\x06behind\x12\x1c\n" +
 	"\tcompacted\x18\t \x01(\rR\tcompacted\x12\x16\n" +
 	"\x06spills\x187 \x01(\x04R\x06spills\x12\x17\n" +
-	"\x06replan\x18\xe0\x03 \x01(\bR\x06replan\"\xb0\x02\n" +
+	"\x06replan\x18\xe0\x03 \x01(\bR\x06replan\"\xc4\x02\n" +
 	"\tRejection\x12\x1a\n" +
 	"\boperator\x18\x01 \x01(\tR\boperator\x12\x14\n" +
 	"\x05error\x18\x02 \x01(\tR\x05error\x12:\n" +
 	"\x05cause\x18\x03 \x01(\x0e2$.sabot.checkpoint.v1.Rejection.CauseR\x05cause\x12\x16\n" +
-	"\x06column\x18\x04 \x01(\tR\x06column\"\x9c\x01\n" +
+	"\x06column\x18\x04 \x01(\tR\x06column\"\xb0\x01\n" +
 	"\x05Cause\x12\f\n" +
 	"\bOPERATOR\x10\x00\x12\x0f\n" +
 	"\vDESTINATION\x10\x01\x12\x17\n" +
@@ -10976,7 +10979,8 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\x06SOURCE\x10\x06\x12\x11\n" +
 	"\rCHANGED_TABLE\x10\a\x12\x0e\n" +
 	"\n" +
-	"LOST_INPUT\x10\b\"\xab\x03\n" +
+	"LOST_INPUT\x10\b\x12\x12\n" +
+	"\x0eRETYPED_COLUMN\x10\t\"\xab\x03\n" +
 	"\x04Load\x126\n" +
 	"\x06splits\x18\x01 \x03(\v2\x1e.sabot.checkpoint.v1.SplitLoadR\x06splits\x123\n" +
 	"\x05lanes\x18\x02 \x03(\v2\x1d.sabot.checkpoint.v1.LaneLoadR\x05lanes\x12%\n" +

@@ -83,7 +83,10 @@ func compare(manifest *pb.Manifest, storedPlan *plan.Plan, next *planner.Graph, 
 	c.unsided.stored, c.unsided.next = options.with(stored, ofStored), options.with(written, ofNext)
 	rebuilt := written.upstreamOf(func(n *plan.Node) bool { return n.View != nil && slices.Contains(facts.Rebuild, n.View.Name) })
 	c.next.isUnique = func(n *plan.Node) bool {
-		return rebuilt.has(n) && n.Source == nil && stored.named[n.Name] == nil
+		if n.Source != nil {
+			return slices.Contains(facts.Retyped, n.TableName()) && stored.named[n.Name] == nil
+		}
+		return rebuilt.has(n) && stored.named[n.Name] == nil
 	}
 
 	c.stale = stored.downstreamOf(c.isStale)

@@ -27,6 +27,7 @@ type Facts struct {
 	Audits map[string]*connectors.ForeignRowsError
 
 	Resnapshot []string // the sources that are read again on request
+	Retyped    []string // the tables whose new sources must not reuse state, which has outdated values
 	Rebuild    []string // the views that are built again on request
 	SetAside   []string // the stored results that have just failed, by node; removing them loses nothing
 	// Damaged is set if state cannot be read. The results of the tables in Resnapshot are then built again

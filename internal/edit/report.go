@@ -89,6 +89,9 @@ func (m *merger) appendingReaders(p *merged) map[*plan.Node]*plan.Node {
 		if s.Sink == nil || s.IsMirrored() || s.Sink.EqualsQuery || m.successor[s] != nil {
 			continue
 		}
+		if slices.Contains(m.facts.SetAside, s.Name) {
+			continue // The start has accepted that it misses rows.
+		}
 		if _, isGivenUp := m.isGivenUp(p, s); !isGivenUp {
 			assignReader(m.stored.graph, readers, s)
 		}

@@ -131,6 +131,8 @@ type Input struct {
 	// Inferred is set if the table declares some of its columns, and takes the others from its input.
 	Inferred Description `json:"inferred,omitzero"`
 	Table    string      `json:"table,omitzero"` // as in Scan; empty unless a query reads it as a stream
+	// Derived maps a column of a captured table to the columns with other names that are computed from it.
+	Derived map[string][]string `json:"derived,omitempty"`
 }
 
 // Description holds the columns that a connector has reported.

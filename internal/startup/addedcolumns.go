@@ -1,15 +1,18 @@
 package startup
 
 import (
+	"encoding/json"
 	"fmt"
 	"slices"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/plan"
+	"github.com/sabot-stream/sabot/internal/planner"
 	"github.com/sabot-stream/sabot/internal/rows/schemacodec"
 )
 
@@ -67,15 +70,22 @@ func withoutAddedColumns(now *arrow.Schema, earlier ...*arrow.Schema) *arrow.Sch
 
 // recordedSchemas returns the columns of a table in each revision of a plan's statements.
 func recordedSchemas(p *plan.Plan, table string) (all []*arrow.Schema) {
+	for _, input := range recordedInputs(p, table) {
+		if schema, err := schemacodec.Decode(input.Columns.Schema); err == nil { // the compilation reports it
+			all = append(all, schema)
+		}
+	}
+	return all
+}
+
+func recordedInputs(p *plan.Plan, table string) (all []*plan.Input) {
 	for revision := 1; revision <= p.Revision; revision++ {
 		name := table
 		if revision > 1 {
 			name = fmt.Sprint(table, ".", revision)
 		}
 		if input := p.Inputs[name]; input != nil {
-			if schema, err := schemacodec.Decode(input.Columns.Schema); err == nil { // the compilation reports it
-				all = append(all, schema)
-			}
+			all = append(all, input)
 		}
 	}
 	return all
@@ -103,6 +113,49 @@ func (in Intent) checkNotWidened(stored, next *plan.Plan) error {
 		}
 	}
 	return nil
+}
+
+// checkRetriesNotWidened returns planner.ClientErrors for the failed client views that next builds
+// again unasked, although * has gained a column of a captured table. last may be nil.
+func (in Intent) checkRetriesNotWidened(last *pb.Manifest, next *plan.Plan) error {
+	if len(in.Resnapshot) > 0 && in.remedied == nil {
+		return nil
+	}
+	var mistakes planner.ClientErrors
+	for _, r := range checkpoint.FailedResults(last) {
+		i := slices.IndexFunc(next.Script, func(s plan.Statement) bool { return s.View == r.Name && s.IsFromClient() })
+		if i < 0 || slices.Contains(in.Rebuild, r.Name) || slices.Contains(in.clients.touched, r.Name) {
+			continue
+		}
+		if column := gainedColumn(r, next); column != "" {
+			text := fmt.Sprintf("* would gain the column %q, which the view did not have when it failed. "+
+				"To accept that, replace the view", column)
+			mistakes = append(mistakes, planner.ClientError{Statement: next.Script[i], Refusal: plan.Refusal{Message: text}})
+		}
+	}
+	if mistakes == nil {
+		return nil
+	}
+	return mistakes
+}
+
+// gainedColumn returns a column that a failed view lacks, but gets through * in a plan, or "".
+func gainedColumn(failed *pb.Result, next *plan.Plan) string {
+	var was plan.Node
+	if json.Unmarshal(failed.Rows.GetEarlier().GetNode(), &was) != nil {
+		return ""
+	}
+	for _, r := range next.Relations {
+		if r.ID != plan.MaterializedRelation.ID(failed.Name) || r.Stars == nil {
+			continue
+		}
+		for _, c := range r.Columns {
+			if !slices.ContainsFunc(was.View.Visible(), func(old plan.PublishedColumn) bool { return old.Name == c.Name }) {
+				return c.Name
+			}
+		}
+	}
+	return ""
 }
 
 // newReaderOf returns an unchanged statement that reads a column in next but not in stored, or nil.

@@ -54,15 +54,18 @@ type remedy int
 
 const (
 	noRemedy     remedy = iota
+	newSources          // like newSnapshots, but only for the readers of a retyped column
 	newSnapshots        // read the tables again that a migration has changed
 	undoRequests        // revert the statements whose views have failed in their first build
 )
 
+func (r remedy) readsTables() bool { return r == newSources || r == newSnapshots }
+
 // NextTerm returns the first attempt of the start that follows a term. failed lists the errors that
 // have ended the term, p is its plan, and last is its last manifest.
 func (a Attempt) NextTerm(failed []*pb.Rejection, p *plan.Plan, last *pb.Manifest) Attempt {
-	hasRemedy := slices.ContainsFunc(failed, func(r *pb.Rejection) bool { return yieldsToSnapshot(p, r) })
-	areVital := hasRemedy && !Containment{Plan: p}.CanSetAside(last, failed)
+	mayRecover := slices.ContainsFunc(failed, func(r *pb.Rejection) bool { return hasRemedy(p, last, r) })
+	areVital := mayRecover && !Containment{Plan: p}.CanSetAside(last, failed)
 	return Attempt{Failed: failed, areVital: areVital, failedBefore: a.Failed, isLaterTerm: true}
 }
 
@@ -157,7 +160,7 @@ func try(ctx context.Context, env *Env, flags Flags, a Attempt, head checkpoint.
 // CanContinue has approved only the rejections that no snapshot was expected to remedy.
 func (a Attempt) checkMaySetAside(left []*pb.Rejection, tried remedy) error {
 	for _, r := range left {
-		if a.rejected().areVital && (tried != newSnapshots || isRepeated(r, a.failedBefore)) {
+		if a.rejected().areVital && (!tried.readsTables() || isRepeated(r, a.failedBefore)) {
 			return base.WithKind(base.Invalid, errors.New(r.Error))
 		}
 	}
@@ -200,8 +203,10 @@ func (a Attempt) rejected() rejected {
 
 // withRemedy adds the first remedy that may still work.
 func (a Attempt) withRemedy(in Intent, last *pb.Manifest) (Intent, remedy) {
-	if again, ok := in.withNewSnapshots(last, a.failedBefore); ok && a.findings.futile < newSnapshots {
-		return again, newSnapshots
+	for how := a.findings.futile + 1; how.readsTables(); how++ {
+		if again, ok := in.withNewCopies(how, last, a.failedBefore); ok {
+			return again, how
+		}
 	}
 	if reverted, ok := in.clients.undoFailedBuilds(in, last); ok && a.findings.futile < undoRequests {
 		in.clients = reverted
@@ -228,13 +233,13 @@ func (a Attempt) After(err error) (Attempt, bool) {
 	repair, hasRepair := f.intent.repairs.suspect()
 	hasRepair = hasRepair && !a.Own.IsRepair()
 	switch {
-	case f.remedy == newSnapshots && base.KindOf(err) == base.Retry:
+	case f.remedy.readsTables() && base.KindOf(err) == base.Retry:
 		return a, false // An outage must not set views aside.
 	case isRejected:
 		a.findings = findings{rejected: found}
-	case f.remedy == newSnapshots && a.retry != nil:
+	case f.remedy.readsTables() && a.retry != nil:
 		a.retry = nil // A result that still fails must not take the table's readers with it.
-	case f.remedy != noRemedy && !areVital:
+	case f.remedy == newSources, f.remedy != noRemedy && !areVital:
 		a.findings.futile = f.remedy
 	case f.intent.clients.applied != nil:
 		return a.blameStatements(f.intent.clients, err), true
@@ -261,7 +266,7 @@ func (a Attempt) explain(err error) error {
 	}
 	_, isExplained := errors.AsType[explained](err)
 	lacksCause := len(f.intent.Rejections) > 0 && !isExplained && !f.wasDecided
-	if f.remedy == newSnapshots && base.KindOf(err) == base.Invalid {
+	if f.remedy.readsTables() && base.KindOf(err) == base.Invalid {
 		err = fmt.Errorf("%s\nThe job cannot follow this change by itself: %w", f.intent.remedied[0].Error, err)
 	} else if lacksCause && base.KindOf(err) == base.Invalid {
 		err = fmt.Errorf("%s\nThe job cannot continue without the results that this concerns: %w",

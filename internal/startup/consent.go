@@ -13,7 +13,8 @@ import (
 // once the cause is fixed, both continue where they were.
 //
 // However, no client may stop the job. If a client can have caused the failure, the view is set
-// aside all the same, and a savepoint keeps its state until someone gives it up.
+// aside all the same, and a savepoint keeps its state until someone gives it up. The same applies to
+// any result that a stop would not help; see losesChanges.
 
 // savedState is the copy of a savepoint that the action SaveState writes.
 type savedState struct {
@@ -33,11 +34,12 @@ func (a *analysis) protectState() error {
 	var endangered []*pb.Result
 	var reasons []string
 	for _, r := range checkpoint.FailedResults(a.Manifest) {
-		if !r.Failure.LosesInput || checkpoint.RecordOfView(last, r.Name).GetFailure() != nil {
+		isSame := func(was *pb.Result) bool { return was.Name == r.Name && was.Sink == r.Sink }
+		if !r.Failure.LosesInput || slices.ContainsFunc(checkpoint.FailedResults(last), isSame) {
 			continue // It can be built again, or an earlier start has set it aside.
 		}
 		endangered = append(endangered, r)
-		if !overlap(r.Failure.Views, affected) {
+		if !overlap(r.Failure.Views, affected) && !losesChanges(a.stored, r.Failure.Cause, a.stored.Node(r.Operator)) {
 			reasons = append(reasons, fmt.Sprintf("the client view %q would lose state that may be impossible to "+
 				"build again: %s", r.Name, r.Failure.Error))
 		}
@@ -53,7 +55,7 @@ func (a *analysis) protectState() error {
 	a.then(SaveState)
 	for _, r := range endangered {
 		r.Failure.Savepoint = id
-		a.thenNotice("The savepoint %q keeps the state of the view %q.", a.saved.pin.Name, r.Name)
+		a.thenNotice("The savepoint %q keeps the state of the %s %q.", a.saved.pin.Name, checkpoint.KindOfResult(r), r.Name)
 	}
 	return nil
 }

@@ -31,17 +31,18 @@ func (c Containment) ResultsOf(operator string) (names []string) {
 // rejections fail.
 func (c Containment) CanSetAside(manifest *pb.Manifest, rejections []*pb.Rejection) bool {
 	var failed []*plan.Node
-	isTooDeep := map[*plan.Node]bool{}
+	isTooDeep, isLost := map[*plan.Node]bool{}, map[*plan.Node]bool{}
 	for _, r := range rejections {
 		results := resultsFailedBy(c.Plan, manifest, r)
 		for _, n := range results {
 			isTooDeep[n] = isTooDeep[n] || exceedsDepth(c.Plan, r)
+			isLost[n] = isLost[n] || losesChanges(c.Plan, r.Cause, n)
 		}
 		if needsOwner(c.Plan, r, results) {
 			return false
 		}
 		// Only SQL tells which results read a column, and perhaps none does.
-		isInSQL := r.Cause == pb.Rejection_DROPPED_COLUMN && c.Plan.Inputs[r.Operator] != nil
+		isInSQL := r.Cause == pb.Rejection_DROPPED_COLUMN && sqlInputOf(c.Plan, r.Operator) != nil
 		if len(results) == 0 && !isInSQL {
 			return false
 		}
@@ -52,7 +53,7 @@ func (c Containment) CanSetAside(manifest *pb.Manifest, rejections []*pb.Rejecti
 		if checkpoint.RecordOf(manifest, n.Name) == nil {
 			return false
 		}
-		if n.View != nil && isFromClient[n.View.Name] { // the next start decides; see protectState
+		if isLost[n] || (n.View != nil && isFromClient[n.View.Name]) { // the next start decides; see protectState
 			continue
 		}
 		if !c.canBuildLater(manifest, n, failed) && !(isTooDeep[n] && c.readsListedFiles(manifest, n)) {
@@ -216,6 +217,14 @@ func (c Containment) storedInputs(n *plan.Node, failed []*plan.Node) map[*plan.N
 // resultsFailedBy returns the results in the plan of a manifest that a rejection concerns.
 func resultsFailedBy(p *plan.Plan, manifest *pb.Manifest, r *pb.Rejection) []*plan.Node {
 	switch {
+	case r.Cause == pb.Rejection_RETYPED_COLUMN && isEssential(p, r):
+		var sources []string
+		for _, n := range p.Nodes {
+			if n.IsTwinOf(p.Node(r.Operator)) && n.ColumnIndex(r.Column) >= 0 {
+				sources = append(sources, n.Name)
+			}
+		}
+		return resultsAfter(p, sources...)
 	case r.Cause == pb.Rejection_DROPPED_COLUMN, r.Column != "":
 		return resultsAfter(p, readersOfColumn(p, manifest, r.Operator, r.Column)...)
 	case r.Cause == pb.Rejection_CRASHES: // nothing shows which of them is the cause

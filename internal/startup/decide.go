@@ -107,6 +107,9 @@ func (a *analysis) build() error {
 	if a.Mode == Finished {
 		return a.leaveFinished()
 	}
+	if err := a.intent.checkRetyped(a.Graph.Plan); err != nil {
+		return err
+	}
 	if err := a.recordResults(); err != nil {
 		return err
 	}

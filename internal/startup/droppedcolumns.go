@@ -19,7 +19,7 @@ import (
 // droppedColumns returns planner.Start.Dropped.
 func (in Intent) droppedColumns(stored *plan.Plan) map[string][]string {
 	dropped := map[string][]string{}
-	for _, r := range in.Rejections {
+	for _, r := range slices.Concat(in.Rejections, in.retyped) {
 		if r.Column != "" {
 			table := stored.TableReadBy(r.Operator)
 			dropped[table] = append(dropped[table], r.Column)
@@ -62,7 +62,7 @@ func (a *analysis) continuedCapture(source Source) (*plan.Node, *arrow.Schema) {
 	}
 	stored, name := a.facts.Stored, source.Node.Name
 	isCaptured := connectors.OfSource(source.Node.Impl).Capture != nil
-	if !isCaptured || stored.Inputs[name] == nil || slices.Contains(a.intent.Resnapshot, name) {
+	if !isCaptured || sqlInputOf(stored, name) == nil || slices.Contains(a.intent.Resnapshot, name) {
 		return nil, nil
 	}
 	was, known := stored.Node(name), knownOf(a.resumed, name)
@@ -85,11 +85,30 @@ func (s Source) hasLost(column string) bool {
 	return ok && change.Kind == connectors.Dropped
 }
 
+// sqlInputOf returns the input as which SQL knows the table of a source, or nil. If an edit has named
+// the source, that is the input of a twin.
+func sqlInputOf(p *plan.Plan, source string) *plan.Input {
+	own := p.Inputs[source]
+	if own == nil || own.Table == "" {
+		for _, twin := range slices.Backward(recordedInputs(p, p.TableReadBy(source))) {
+			if twin.Table != "" {
+				return twin
+			}
+		}
+	}
+	return own
+}
+
 // readersOfColumn returns the last operators of the statements that read a column of a source's
 // table.
 func readersOfColumn(p *plan.Plan, manifest *pb.Manifest, source, column string) (operators []string) {
+	input := sqlInputOf(p, source)
+	if input == nil {
+		return nil
+	}
 	for _, q := range p.Queries {
-		if p.Inputs[source] == nil || !readsColumn(q, p.Inputs[source].Table, column) {
+		reads := func(name string) bool { return readsColumn(q, input.Table, name) }
+		if !reads(column) && !slices.ContainsFunc(input.Derived[column], reads) {
 			continue
 		}
 		last := q.Root // other statements may share it, so a result is more precise

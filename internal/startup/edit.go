@@ -104,6 +104,7 @@ func (a *analysis) decideEdit(old *pb.Manifest, isWrittenAsBefore bool) (d edit.
 		Expired:        in.Expired,
 		Audits:         in.Audits,
 		Resnapshot:     a.intent.Resnapshot,
+		Retyped:        a.intent.retypedTables(a.stored),
 		Rebuild:        a.intent.Rebuild,
 		Damaged:        a.isDamaged(),
 		ReplacesOutput: a.intent.Existing == ReplaceExisting,

@@ -70,7 +70,7 @@ func hasWaited(r *pb.Result, now time.Time) bool {
 // continuesFailures reports whether a start from last, which may be nil, has failed results to deal
 // with.
 func (in Intent) continuesFailures(last *pb.Manifest) bool {
-	return last != nil && !in.StartOver && (checkpoint.HasFailedResults(last) || in.Rejections != nil)
+	return last != nil && !in.StartOver && (checkpoint.HasFailedResults(last) || in.Rejections != nil || in.remedied != nil)
 }
 
 // rejected is the refusal of a start that has found errors of some results. The next attempt
@@ -155,7 +155,7 @@ func (a *analysis) storedContainment() Containment {
 // newFailures returns the records of the results that the rejections fail. It omits those that the
 // outline has changed, perhaps to remedy the error.
 func newFailures(outline *plan.Plan, intent Intent, last *pb.Manifest) (failed []*pb.Result, _ error) {
-	if intent.Rejections == nil {
+	if intent.Rejections == nil && intent.remedied == nil {
 		return nil, nil
 	}
 	was, err := checkpoint.PlanOf(last)
@@ -163,11 +163,14 @@ func newFailures(outline *plan.Plan, intent Intent, last *pb.Manifest) (failed [
 		return nil, err
 	}
 	seen, isFromClient := map[*plan.Node]bool{}, was.Script.ClientViews()
-	for _, rejection := range intent.Rejections {
+	for _, rejection := range slices.Concat(intent.Rejections, intent.remedied) {
 		if rejection.Cause == pb.Rejection_CHANGED_DESTINATION { // the table is copied again at once
 			continue
 		}
 		results := resultsFailedBy(was, last, rejection)
+		if slices.Contains(intent.remedied, rejection) {
+			results = resultsLostTo(was, last, rejection)
+		}
 		for _, n := range results {
 			if seen[n] || checkpoint.RecordOf(last, n.Name) == nil {
 				continue
@@ -184,10 +187,11 @@ func newFailures(outline *plan.Plan, intent Intent, last *pb.Manifest) (failed [
 			if n.IsMirrored() {
 				failure.Error = tableProblem(r, rejection)
 			}
+			failure.LosesInput = losesChanges(was, rejection.Cause, n)
 			if isRedefined(r, outline) {
 				continue
 			}
-			if n.View != nil && isFromClient[n.View.Name] {
+			if n.View != nil && isFromClient[n.View.Name] && !failure.LosesInput {
 				failure.LosesInput = !Containment{Plan: was}.canBuildLater(last, n, results)
 			}
 			failed = append(failed, r)
@@ -227,6 +231,12 @@ func definitionOf(p *plan.Plan, views []string) string {
 
 // isRedefined reports whether an outline has changed or removed a failed result.
 func isRedefined(r *pb.Result, outline *plan.Plan) bool {
+	if r.Failure.LosesInput && r.Failure.Cause == pb.Rejection_RETYPED_COLUMN { // It may be a result of the script.
+		if r.Sink {
+			return outline.Node(r.Operator) == nil
+		}
+		return !slices.ContainsFunc(outline.Script, func(s plan.Statement) bool { return s.View == r.Name })
+	}
 	if r.Failure.LosesInput || r.Failure.Cause == pb.Rejection_UNBOUND { // LeftOut decides when it is built again
 		return !outline.Script.ClientViews()[r.Name]
 	}

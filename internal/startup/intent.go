@@ -26,7 +26,8 @@ type Intent struct {
 	Rejections []*pb.Rejection // the errors of the results to set aside
 	Retry      []string        // the failed results to build again automatically
 
-	remedied    []*pb.Rejection // the errors for which the job itself has added tables to Resnapshot
+	remedied    []*pb.Rejection // the errors for which the job itself has decided to read tables again
+	retyped     []*pb.Rejection // those of them whose tables get new sources, and are not in Resnapshot
 	rejectedAt  time.Time
 	isLaterTerm bool
 	// ownerAcceptsLoss also holds in later terms, because some errors of a source show only once it
@@ -85,7 +86,7 @@ func (in Intent) checkRebuild(p *plan.Plan, last *pb.Manifest) error {
 		}
 		// The request of a client has been checked already.
 		if r.Failure.LosesInput && slices.Contains(in.Rebuild, r.Name) && !in.AllowStateLoss && in.clients.applied == nil {
-			return base.WithKind(base.Invalid, fmt.Errorf("--rebuild %s: input of the view's earlier rows may have "+
+			return base.WithKind(base.Invalid, fmt.Errorf("--rebuild %s: input of its earlier rows may have "+
 				"expired; to build it from the input that remains, add --allow-state-loss", r.Name))
 		}
 	}

@@ -128,7 +128,7 @@ func (p *mirrorPlanner) plan(ctx context.Context, m *mirror.Mirror) ([]mirror.Ta
 		// A resumed run can start during an outage. Its discovery catches up with the tables later.
 		mayWait := base.KindOf(err) == base.Retry && hasProgress(p.last) && p.was.Node(m.Name) != nil
 		isRestored := p.last.GetRecovery() != nil || p.last.GetCloned() || len(p.last.GetRewound()) > 0
-		wantsChange := len(p.intent.Resnapshot)+len(p.intent.Rejections) > 0 || isRestored
+		wantsChange := len(p.intent.Resnapshot)+len(p.intent.Rejections)+len(p.intent.retyped) > 0 || isRestored
 		if tables, ok := m.Keep(p.was.MirrorOf(m.Name)); ok && mayWait && !wantsChange && !p.intent.UntilIdle {
 			p.env.noticeOnce(fmt.Sprintf("The database of mirror %q cannot be reached yet: %v", m.Name, err))
 			return tables, nil

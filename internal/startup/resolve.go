@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -58,6 +59,9 @@ func resolve(ctx context.Context, env *Env, intent Intent, facts *Facts) error {
 	if d.old != nil {
 		req.Dropped = intent.droppedColumns(d.was)
 		req.Stored = edit.StoredTables(d.old, d.was)
+		maps.DeleteFunc(req.Stored, func(source string, _ plan.StoredTable) bool {
+			return slices.Contains(intent.retypedTables(d.was), d.was.TableReadBy(source))
+		})
 	}
 	p, unbound, err := d.compile(env, intent, outline, req)
 	if err == nil && d.hasAsked { // the use of JSON operators decides which types are inferred

@@ -26,6 +26,9 @@ func (d *describer) compile(env *Env, intent Intent, outline *plan.Plan, req pla
 	unbound = map[string]string{}
 	for {
 		p, err = planner.Compile(outline, req)
+		if err == nil {
+			err = intent.checkRetriesNotWidened(d.old, p)
+		}
 		mistakes, ok := errors.AsType[planner.ClientErrors](err)
 		if !ok || d.ctx.Err() != nil {
 			return p, unbound, err

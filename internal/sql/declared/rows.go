@@ -65,6 +65,31 @@ func (s *Source) Bind(described *arrow.Schema, env binder.Env) (*Rows, error) {
 	return r, o.Err
 }
 
+// BindRemaining is like Bind for a captured table whose source has given up columns after a
+// migration. It omits these, and the columns that are computed from them.
+func (s *Source) BindRemaining(described *arrow.Schema, env binder.Env) (*Rows, error) {
+	if s.Table.Columns == nil {
+		return s.Bind(described, env)
+	}
+	fields := described.Fields()
+	for k, f := range s.marked() {
+		if i, err := formats.MatchField(f, fields); i < 0 && err == nil {
+			fields = append(fields, s.Table.Columns.Field(k))
+		}
+	}
+	r, err := s.Bind(arrow.NewSchema(fields, new(described.Metadata())), env)
+	if err != nil || len(fields) == described.NumFields() {
+		return r, err
+	}
+	isGone := map[string]bool{}
+	for _, e := range r.Columns {
+		isGone[e.Name] = slices.ContainsFunc(e.Columns(), func(name string) bool { return !described.HasField(name) })
+	}
+	r.Columns = slices.DeleteFunc(r.Columns, func(e plan.Expr) bool { return isGone[e.Name] })
+	r.Schema = arrow.NewSchema(slices.DeleteFunc(r.Schema.Fields(), func(f arrow.Field) bool { return isGone[f.Name] }), nil)
+	return r, nil
+}
+
 // jsonCollationsOf returns algebra.Table.JSONCollations for columns that are computed from those of
 // a connector. It also covers their old values in a History.
 func jsonCollationsOf(columns []plan.Expr, described *arrow.Schema) map[string]string {
@@ -154,6 +179,22 @@ func (r *Rows) convert(selected func(column string) bool) (steps []plan.Spec) {
 		all = plan.If(plan.Col(plan.ChangeColumn).Eq(connectors.OpDelete), true, all)
 	}
 	return append(steps, plan.FilterSpec{Condition: all})
+}
+
+// Derived returns plan.Input.Derived.
+func (r *Rows) Derived() (derived map[string][]string) {
+	for _, e := range r.added() {
+		for _, input := range e.Columns() {
+			if !r.Changing || input == e.Name {
+				continue
+			}
+			if derived == nil {
+				derived = map[string][]string{}
+			}
+			derived[input] = append(derived[input], e.Name)
+		}
+	}
+	return derived
 }
 
 func (r *Rows) added() (added []plan.Expr) {

@@ -216,6 +216,9 @@ func (c *changeLog) advise(err error) error {
 	}
 	r := checkpoint.NewRejection(changed, pb.Rejection_CHANGED_TABLE, err.Error())
 	r.Column = change.Column
+	if change.Kind == connectors.Retyped && r.Column != "" {
+		r.Cause = pb.Rejection_RETYPED_COLUMN
+	}
 	return Rejected(err, r)
 }
 

@@ -91,3 +91,25 @@ func TestMigrationsUnderClientViewsInMySQL(t *testing.T) {
 	migrateUnderClientViews(r, db.Exec, "alter table %s modify b bigint",
 		"alter table own drop primary key, add primary key (c)")
 }
+
+// A retry publishes no column that the table has gained, until the client asks for that.
+func TestRetryDoesNotWidenAClientView(t *testing.T) {
+	db := servertest.StartPostgres(t).Database(t)
+	t.Parallel()
+	t.Cleanup(db.DropSlots)
+	db.Exec(createMigrated, "insert into a values (1, 2)")
+	r := newOnDemandRig(t, fmt.Sprintf("connector = 'postgres', url = '%s', create = true", db.URL))
+	r.more = "set client_views = true; create materialized view script as select count(*) from a;"
+	r.run()
+	const all = "create or replace materialized view meters.v as select * from a"
+	r.send(all)
+	r.run()
+	db.Exec("alter table a drop x, add ssn int default 9")
+	r.expectFailed("v")
+	r.expectFailed("v")
+	r.expect("select error like '%* would gain the column \"ssn\"%' from sabot_views where name = 'v'", "t")
+	r.expect("table meters.v", "1,2")
+	r.send(all)
+	r.expectFailed()
+	r.expect("table meters.v", "1,9")
+}

@@ -52,21 +52,12 @@ func (m *migrated) keepsLog() {
 	m.run()
 	m.replaceTable()
 	m.stopsUntilResnapshot("table meters.v", "1", "3")
-
-	// The log does not read this column, so it continues without the view.
-	m.exec("insert into a values (2, 0)", "delete from a where id = 2", m.retype)
-	err := m.tryRun()
-	if !checkpoint.HasFailedResults(m.Manifest()) {
-		m.T.Errorf("got %v, want the view to be set aside", err)
-	}
 }
 
 func (m *migrated) keepsHistory() {
 	m.runWith("v as select max(x) from changes(a)", "other as select count(*) from a")
 	m.replaceTable()
 	m.stopsUntilResnapshot("table meters.v", "1", "3")
-	m.exec(m.retype, "update a set x = 4")
-	m.stopsUntilResnapshot("table meters.v", "3", "4")
 }
 
 func (m *migrated) keepsDatabase() {

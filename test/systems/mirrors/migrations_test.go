@@ -12,6 +12,20 @@ import (
 	"github.com/sabot-stream/sabot/run"
 )
 
+// expectFailed runs the job, which must continue without exactly the given results.
+func (r *mirrorRig) expectFailed(want ...string) {
+	r.T.Helper()
+	err := r.tryRun()
+	var got []string
+	for _, result := range checkpoint.FailedResults(r.Manifest()) {
+		got = append(got, result.Name)
+	}
+	slices.Sort(got)
+	if !slices.Equal(got, want) || (err != nil && !strings.Contains(err.Error(), "continues without it")) {
+		r.T.Fatalf("the failed results are %q, want %q; the error is %v", got, want, err)
+	}
+}
+
 // migrateUnderScript changes the tables that the views of a script read. retype widens a column of
 // a table.
 func migrateUnderScript(t *testing.T, isDeclared bool, source string, exec func(...string), retype string) {
@@ -28,14 +42,7 @@ func migrateUnderScript(t *testing.T, isDeclared bool, source string, exec func(
 		"bx as select max(x) from b")
 	expect := func(view, want string, failed ...string) {
 		t.Helper()
-		err := r.tryRun()
-		var got []string
-		for _, result := range checkpoint.FailedResults(r.Manifest()) {
-			got = append(got, result.Name)
-		}
-		if !slices.Equal(got, failed) || (err != nil && failed == nil) {
-			t.Fatalf("the failed views are %q, want %q; the error is %v", got, failed, err)
-		}
+		r.expectFailed(failed...)
 		r.expect("table meters."+view, want)
 	}
 
