@@ -7982,6 +7982,7 @@ func (*ToWorker_Round) isToWorker_Message() {}
 type Round struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Number        uint64                 `protobuf:"varint,1,opt,name=number,proto3" json:"number,omitempty"`
+	Skipped       []string               `protobuf:"bytes,2,rep,name=skipped,proto3" json:"skipped,omitempty"` // unreachable sources, for which the round does not wait
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -8021,6 +8022,13 @@ func (x *Round) GetNumber() uint64 {
 		return x.Number
 	}
 	return 0
+}
+
+func (x *Round) GetSkipped() []string {
+	if x != nil {
+		return x.Skipped
+	}
+	return nil
 }
 
 // Assignment starts a worker's group from a manifest, and stops any group that it was running.
@@ -10849,9 +10857,10 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\x06notice\x18\a \x01(\v2\x1b.sabot.checkpoint.v1.NoticeH\x00R\x06notice\x12;\n" +
 	"\breleased\x18\b \x01(\v2\x1d.sabot.checkpoint.v1.ConsumedH\x00R\breleased\x122\n" +
 	"\x05round\x18\t \x01(\v2\x1a.sabot.checkpoint.v1.RoundH\x00R\x05roundB\t\n" +
-	"\amessage\"\x1f\n" +
+	"\amessage\"9\n" +
 	"\x05Round\x12\x16\n" +
-	"\x06number\x18\x01 \x01(\x04R\x06number\"\xb4\x01\n" +
+	"\x06number\x18\x01 \x01(\x04R\x06number\x12\x18\n" +
+	"\askipped\x18\x02 \x03(\tR\askipped\"\xb4\x01\n" +
 	"\n" +
 	"Assignment\x129\n" +
 	"\bmanifest\x18\x01 \x01(\v2\x1d.sabot.checkpoint.v1.ManifestR\bmanifest\x12\x14\n" +

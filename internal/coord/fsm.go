@@ -44,8 +44,7 @@ type Settings struct {
 	Random func() string
 	// TargetEntries overrides checkpoint.TargetEntries if it is not nil.
 	TargetEntries func(lanes int) int
-	// ListingOutages returns the sources that cannot be listed. It is for display only, and may be
-	// nil.
+	// ListingOutages returns the sources that cannot be listed. It may be nil.
 	ListingOutages func(now time.Time) []ListingOutage
 }
 

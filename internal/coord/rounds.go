@@ -20,6 +20,9 @@ import (
 // Round 1 begins with the term, whose start has listed the sources. Each later round serves the
 // requests that arrived before it began.
 //
+// A round that waits for an unreachable source is superseded by one that skips this source. Its
+// readers must then ask again, but the readers of other views get their answer.
+//
 // A short run ends after its final round, which also waits for builds and copies. That is round 1,
 // unless requests arrive during a build.
 type rounds struct {
@@ -27,6 +30,9 @@ type rounds struct {
 
 	requested uint64 // the latest round that a sync waits for
 	final     uint64 // only a short run uses it
+
+	skipped, doneSkipped Outages // of the rounds begun and done
+	isSkipKnown          bool    // the workers have been told of skipped
 
 	unlisted    map[string]*roundListing // by first source: the discoveries that the open round waits for
 	uncommitted []reachedRound           // reached but not done, oldest first
@@ -36,9 +42,10 @@ type rounds struct {
 
 // reachedRound is a round that waits for its commit.
 type reachedRound struct {
-	number uint64
-	epoch  uint64 // the lowest that has its input
-	extra  int    // further checkpoints that it may take for its watermarks to pass between sources
+	number  uint64
+	epoch   uint64 // the lowest that has its input
+	extra   int    // further checkpoints that it may take for its watermarks to pass between sources
+	skipped Outages
 }
 
 // roundListing is the progress of one discovery in a round.
@@ -102,21 +109,47 @@ func (m *Machine) RequestSync(edit bool, now time.Time) (round uint64) {
 func (m *Machine) Synced() uint64 { return m.rounds.done }
 
 // beginRound begins the next round. The discoveries run alongside the probes; see caughtUp.
-func (m *Machine) beginRound(edit bool) {
+func (m *Machine) beginRound(edit bool) { m.beginRoundWithout(edit, nil, nil) }
+
+// beginRoundWithout begins a round that skips some sources, and the discoveries that are failing.
+func (m *Machine) beginRoundWithout(edit bool, skipped Outages, failing []ListingOutage) {
 	r := &m.rounds
 	r.begun++
-	for _, source := range m.set.Listed {
-		m.list(source, &roundListing{})
+	r.skipped, r.isSkipKnown = skipped, true
+	listed := slices.Clone(m.set.Listed)
+	for _, source := range m.set.ListedOnEdit {
+		if edit || r.unlisted[source] != nil { // A round inherits the work of one that it supersedes.
+			listed = append(listed, source)
+		}
 	}
-	if edit {
-		for _, source := range m.set.ListedOnEdit {
+	clear(r.unlisted)
+	for _, source := range listed {
+		if !slices.ContainsFunc(failing, func(o ListingOutage) bool { return o.Source == source }) {
 			m.list(source, &roundListing{})
 		}
 	}
+	round := &pb.Round{Number: r.begun, Skipped: slices.Sorted(maps.Keys(skipped))}
 	for _, w := range m.members {
 		if w.assigned {
-			m.send(w, &pb.ToWorker{Message: &pb.ToWorker_Round{Round: &pb.Round{Number: r.begun}}})
+			m.send(w, &pb.ToWorker{Message: &pb.ToWorker_Round{Round: round}})
 		}
+	}
+}
+
+// skipUnreachable supersedes the open round if that waits for an unreachable source. Each round tries
+// all sources first, because the report of an outage may be out of date. A short run needs all input.
+func (m *Machine) skipUnreachable(now time.Time) {
+	r := &m.rounds
+	if r.reached == r.begun || m.set.UntilIdle > 0 || m.end != nil || !m.running() {
+		return
+	}
+	failing := m.failingListings(now)
+	outages := m.sourceOutages(failing)
+	isAwaited := func(source string) bool { return r.skipped[source] == "" || !r.isSkipKnown }
+	if slices.ContainsFunc(slices.Collect(maps.Keys(outages)), isAwaited) ||
+		slices.ContainsFunc(failing, func(o ListingOutage) bool { return r.unlisted[o.Source] != nil }) {
+		m.beginRoundWithout(false, outages, failing)
+		r.wanted = max(r.wanted, r.begun)
 	}
 }
 
@@ -244,7 +277,7 @@ func (m *Machine) advanceRounds(now time.Time) {
 			r.epoch = max(r.epoch, oldest.epoch)
 			break
 		}
-		r.done, r.since = oldest.number, now
+		r.done, r.doneSkipped, r.since = oldest.number, oldest.skipped, now
 		r.uncommitted = r.uncommitted[1:]
 	}
 }
@@ -277,7 +310,7 @@ func (m *Machine) reachRound(now time.Time) {
 		r.epoch = max(r.epoch, epoch)
 	}
 	r.reached = r.begun
-	next := reachedRound{number: r.begun, epoch: epoch, extra: 1}
+	next := reachedRound{number: r.begun, epoch: epoch, extra: 1, skipped: r.skipped}
 	if m.awaitsBuilds(r.begun) {
 		next.extra = maxSettling
 	}
@@ -298,7 +331,10 @@ func (m *Machine) nextRelist(now time.Time) (at time.Time) {
 }
 
 // restart reopens the uncommitted rounds, because the workers must read their input again.
-func (r *rounds) restart() { r.reached, r.uncommitted, r.epoch = r.done, nil, 0 }
+func (r *rounds) restart() {
+	r.reached, r.uncommitted, r.epoch = r.done, nil, 0
+	r.isSkipKnown = false // An assignment has only the number of the round.
+}
 
 // showsLastCheckpoint reports whether the views that a round waits for show the manifest's epoch.
 func (m *Machine) showsLastCheckpoint(round uint64) bool {

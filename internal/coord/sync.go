@@ -31,21 +31,34 @@ type SyncReply struct {
 	// Manifest is set if Done. It is committed and read-only, and its serving views include all
 	// input that was committed before the call, or before the first call with the ticket.
 	Manifest *pb.Manifest
-	Waiting  string // if not Done: what the round waits for, in the user's terms
-	Ticket   string // if not Done: for the next call
+	Skipped  Outages // if Done: the exceptions, whose input Manifest may lack
+	Waiting  string  // if not Done: what the round waits for, in the user's terms
+	Ticket   string  // if not Done: for the next call
+}
+
+// Outages says why some sources are unreachable, by their names. It is immutable.
+type Outages map[string]string
+
+// First returns the outage of the first source in alphabetical order, or "".
+func (o Outages) First() string {
+	if len(o) == 0 {
+		return ""
+	}
+	return o[slices.Min(slices.Collect(maps.Keys(o)))]
 }
 
 // completion is the latest round that is done.
 type completion struct {
 	round    uint64
 	manifest *pb.Manifest
+	skipped  Outages
 	next     chan struct{} // closed when a later one replaces it
 }
 
 // complete announces a round that is done, unless it has done so before.
-func (d *Driver) complete(round uint64, manifest *pb.Manifest) {
+func (d *Driver) complete(round uint64, manifest *pb.Manifest, skipped Outages) {
 	if last := d.completed.Load(); round > last.round {
-		d.completed.Store(&completion{round, manifest, make(chan struct{})})
+		d.completed.Store(&completion{round, manifest, skipped, make(chan struct{})})
 		close(last.next)
 	}
 }
@@ -79,12 +92,15 @@ func (d *Driver) Sync(ctx context.Context, r SyncRequest) (SyncReply, error) {
 	for err == nil {
 		last := d.completed.Load()
 		if last.round >= round {
-			return SyncReply{Done: true, Manifest: last.manifest}, nil
+			return SyncReply{Done: true, Manifest: last.manifest, Skipped: last.skipped}, nil
 		}
 		select {
 		case <-last.next:
 		case <-timeout.C:
-			err = d.Do(ctx, func(m *Machine, now time.Time) { reply.Waiting = m.waitingFor(round, now) })
+			err = d.Do(ctx, func(m *Machine, now time.Time) {
+				reply.Waiting = m.waitingFor(round, now)
+				m.skipUnreachable(now)
+			})
 			if err == nil && d.completed.Load().round < round {
 				return reply, nil
 			}
@@ -96,7 +112,7 @@ func (d *Driver) Sync(ctx context.Context, r SyncRequest) (SyncReply, error) {
 	}
 	// The last step of the term may have completed the round.
 	if last := d.completed.Load(); round != 0 && last.round >= round {
-		return SyncReply{Done: true, Manifest: last.manifest}, nil
+		return SyncReply{Done: true, Manifest: last.manifest, Skipped: last.skipped}, nil
 	}
 	if manifest := d.Manifest(); manifest.GetFinishedUs() != 0 {
 		return SyncReply{Done: true, Manifest: manifest}, nil
@@ -126,7 +142,7 @@ func (m *Machine) waitingFor(round uint64, now time.Time) string {
 		return "the job is waiting for its workers"
 	}
 	if round > m.rounds.reached {
-		if why := m.sourceOutage(now); why != "" {
+		if why := m.sourceOutages(m.failingListings(now)).First(); why != "" {
 			return why
 		}
 	}
@@ -168,22 +184,31 @@ func describeBuild(b *checkpoint.BuildSummary) string {
 	return fmt.Sprintf("%s %s being built (%s)", names, verb, b.Progress)
 }
 
-// sourceOutage describes a source that cannot be listed or read, or returns "".
-func (m *Machine) sourceOutage(now time.Time) string {
-	const format = "source %s is unreachable: %s"
-	for _, o := range m.listingOutages(now) {
-		if m.rounds.unlisted[o.Source] != nil {
-			return fmt.Sprintf(format, checkpoint.TableReadBy(m.manifest, o.Source), o.Error)
-		}
+// failingListings returns the outages of the discoveries that concern the open round.
+func (m *Machine) failingListings(now time.Time) []ListingOutage {
+	return slices.DeleteFunc(slices.Clone(m.listingOutages(now)), func(o ListingOutage) bool {
+		isOfRound := m.rounds.unlisted[o.Source] != nil || m.rounds.skipped[o.Source] != ""
+		return !isOfRound && slices.Contains(m.set.ListedOnEdit, o.Source)
+	})
+}
+
+// sourceOutages describes the sources that cannot be read, and those that cannot be listed.
+func (m *Machine) sourceOutages(unlisted []ListingOutage) Outages {
+	all := Outages{}
+	add := func(source, cause string) {
+		all[source] = fmt.Sprintf("source %s is unreachable: %s", checkpoint.TableReadBy(m.manifest, source), cause)
 	}
 	for _, w := range m.members {
 		for _, o := range w.observed.load.GetOutages() {
 			if w.assigned && !o.Sink {
-				return fmt.Sprintf(format, checkpoint.TableReadBy(m.manifest, o.Name), o.Error)
+				add(o.Name, o.Error)
 			}
 		}
 	}
-	return ""
+	for _, o := range unlisted {
+		add(o.Source, o.Error)
+	}
+	return all
 }
 
 // unreadSource describes a source that has yet to reach the end of the open round, or returns "".

@@ -75,7 +75,7 @@ func startGroup(ctx context.Context, res *resources, a *pb.Assignment) (*group, 
 	g.initReporting(manifest)
 	g.publisher.toleratesAll = a.ToleratesAll
 	lanes.SetClock(a.ClockUs)
-	lanes.BeginRound(a.Round)
+	lanes.BeginRound(&pb.Round{Number: a.Round})
 	lanes.Start(ctx, g.fail)
 	// Uploads and connector calls can block, so they stay off the goroutine that sends heartbeats.
 	// Compactions have two queues, so that a long merge does not delay the quick tasks.

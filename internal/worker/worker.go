@@ -315,7 +315,7 @@ func (w *Worker) handle(ctx context.Context, m *pb.ToWorker) (stop bool, err err
 		}
 	case *pb.ToWorker_Round:
 		if g != nil {
-			g.lanes.BeginRound(m.Round.Number)
+			g.lanes.BeginRound(m.Round)
 		}
 	case *pb.ToWorker_Committed:
 		if g != nil {

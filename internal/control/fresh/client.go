@@ -23,17 +23,19 @@ type Options struct {
 	Edit bool
 	// MaxStaleness skips the sync if this client began a successful one within that time.
 	MaxStaleness time.Duration
-	// Awaits describes a build in a commit that the caller must wait for, or returns "". If it is
-	// nil, the sync waits for no build.
-	Awaits func(*view.View) string
+	// Awaits describes a build or an outage that the caller must wait for, or returns "". If it is
+	// nil, the sync waits for all sources, but for no build.
+	Awaits func(Result) string
 }
 
 // Result is the outcome of a sync.
 type Result struct {
 	Commit *view.View
-	// Stale has the views of Commit that are not fresh, because they depend on another job that cannot be
-	// reached. It is shared, and must not be modified.
+	// Stale has the views of Commit that are not fresh, because they depend on a source or another
+	// job that cannot be reached. It is shared, and must not be modified.
 	Stale map[string]*Error
+	// Outage is set if a source cannot be reached. It is also the entry of its views in Stale.
+	Outage *Error
 }
 
 // Client syncs the jobs of a bucket. It is safe for concurrent use.
@@ -104,12 +106,23 @@ const (
 	lastBuildPoll  = time.Second
 )
 
-// DescribeBuild returns the result of Options.Awaits for a view, which may be nil.
-func DescribeBuild(m *view.Materialized) string {
-	if m == nil || m.Building == "" {
+// DescribeWait returns the result of Options.Awaits for a view, which may be nil.
+func (r Result) DescribeWait(m *view.Materialized) string {
+	switch {
+	case m != nil && r.Outage != nil && r.Stale[m.Name] == r.Outage:
+		return r.DescribeOutage()
+	case m != nil && m.Building != "":
+		return fmt.Sprintf("%s is being built (%s)", m.Name, m.Building)
+	}
+	return ""
+}
+
+// DescribeOutage returns the result of Options.Awaits for a caller that needs all sources.
+func (r Result) DescribeOutage() string {
+	if r.Outage == nil {
 		return ""
 	}
-	return fmt.Sprintf("%s is being built (%s)", m.Name, m.Building)
+	return r.Outage.Detail
 }
 
 // sync is Sync for a job that the given runs follow, directly or not. It waits for a build between
@@ -117,14 +130,17 @@ func DescribeBuild(m *view.Materialized) string {
 func (c *Client) sync(ctx context.Context, name string, o Options, followers []string) (Result, error) {
 	r, err := c.syncOnce(ctx, name, o, followers)
 	began := c.clock.Now()
-	for err == nil && o.Awaits != nil {
-		build := o.Awaits(r.Commit)
+	if o.Awaits == nil {
+		o.Awaits = Result.DescribeOutage
+	}
+	for err == nil {
+		build := o.Awaits(r)
 		if build == "" {
 			break
 		}
 		pause := min(max(firstBuildPoll, c.clock.Now().Sub(began)/4), lastBuildPoll)
 		if err = c.clock.Sleep(ctx, pause); err == nil {
-			r, err = c.syncOnce(ctx, name, Options{}, followers)
+			r, err = c.syncOnce(ctx, name, Options{Edit: o.Edit && r.Outage != nil}, followers)
 		}
 		if err != nil && ctx.Err() != nil {
 			return Result{}, &Error{Job: name, State: "has not caught up", Detail: build, Cause: context.Cause(ctx)}
@@ -160,15 +176,14 @@ func (c *Client) syncOnce(ctx context.Context, name string, o Options, followers
 		if err != nil {
 			return Result{}, err
 		}
-		if stale, areSynced := staleViews(followed, failures); asked && areSynced {
-			r.Stale = stale
+		if r, areSynced := r.withStaleViews(followed, failures); asked && areSynced {
 			j.noteSuccess(success{Result: r, began: began, follows: len(followed) > 0})
 			return r, nil
 		}
 		if failures, err = c.syncProducers(ctx, r.Commit.Manifest(), followed, followers); err != nil {
 			return Result{}, err
 		}
-		if r.Commit, err = j.await(ctx, o.Edit); err != nil {
+		if r, err = j.await(ctx, o.Edit); err != nil {
 			return Result{}, err
 		}
 	}

@@ -20,7 +20,8 @@
 //     the next one.
 //   - A reply counts only if the manifest in the bucket matches the reply's basis, and has reached
 //     the reply's epoch. Otherwise the job has been restored or edited, and the client asks again.
-//   - A reply covers the views that serve. A request that waits for a build delays no other.
+//   - A reply covers the views that serve, except those of the sources that it has skipped. A
+//     request that waits for a build or for such a source delays no other.
 //   - The producers of a follower are synced before the follower.
 //
 // Clocks decide only when the client gives up, and whether a reader that accepts stale rows can

@@ -95,7 +95,7 @@ func (c *Client) postTo(ctx context.Context, addr string, r request) (reply Repl
 	if response.StatusCode != http.StatusOK { // the body is not shown, because any service may have this address by now
 		return reply, fmt.Errorf("HTTP status %d", response.StatusCode)
 	}
-	text, err := io.ReadAll(io.LimitReader(response.Body, maxMessage))
+	text, err := io.ReadAll(io.LimitReader(response.Body, maxReply))
 	if err == nil && (json.Unmarshal(text, &reply) != nil || (!reply.Done && reply.Waiting == "")) {
 		err = errors.New("the reply is not that of a job")
 	}

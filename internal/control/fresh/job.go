@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/internal/control/health"
 	"github.com/sabot-stream/sabot/view"
 )
@@ -49,8 +50,8 @@ type waiter struct {
 
 // result has neither a commit nor an error if the request must be repeated.
 type result struct {
-	commit *view.View
-	err    error
+	Result
+	err error
 }
 
 func (j *job) lastSuccess() success {
@@ -74,7 +75,7 @@ func (j *job) setWaiting(reason string) {
 }
 
 // await returns a commit that includes all input before the call, apart from its producers' input.
-func (j *job) await(ctx context.Context, edit bool) (*view.View, error) {
+func (j *job) await(ctx context.Context, edit bool) (Result, error) {
 	ctx, leave := context.WithCancel(ctx)
 	defer leave()
 	announced := make(chan *view.View, 1)
@@ -84,13 +85,13 @@ func (j *job) await(ctx context.Context, edit bool) (*view.View, error) {
 		j.enqueue(w)
 		select {
 		case r := <-w.result:
-			if r.commit != nil || r.err != nil {
-				return r.commit, r.err
+			if r.Commit != nil || r.err != nil {
+				return r.Result, r.err
 			}
 		case commit := <-announced:
-			return commit, nil
+			return Result{Commit: commit}, nil
 		case <-j.client.life.Done():
-			return nil, errClosed
+			return Result{}, errClosed
 		case <-ctx.Done():
 		}
 		// A deposed leader that is idle may repeat an outdated reply until it notices its
@@ -98,7 +99,7 @@ func (j *job) await(ctx context.Context, edit bool) (*view.View, error) {
 		if ctx.Err() != nil || j.client.clock.Sleep(ctx, backoff(attempt, time.Second)) != nil {
 			j.mu.Lock()
 			defer j.mu.Unlock()
-			return nil, &Error{Job: j.name, State: "has not caught up", Detail: j.waiting, Cause: context.Cause(ctx)}
+			return Result{}, &Error{Job: j.name, State: "has not caught up", Detail: j.waiting, Cause: context.Cause(ctx)}
 		}
 	}
 }
@@ -176,7 +177,21 @@ func (j *job) confirm(reply Reply) result {
 		j.setWaiting("it was restored or edited after it had answered")
 		return result{}
 	}
-	return result{commit: commit}
+	if len(reply.Skipped) == 0 {
+		return result{Result: Result{Commit: commit}}
+	}
+	p, err := checkpoint.PlanOf(commit.Manifest())
+	if err != nil {
+		return result{err: err}
+	}
+	r := Result{Commit: commit, Stale: map[string]*Error{},
+		Outage: &Error{Job: j.name, State: "has not caught up", Detail: reply.Waiting, Cause: ErrUnreachable}}
+	for _, source := range reply.Skipped {
+		for _, name := range viewsAfter(p, p.Node(source)) {
+			r.Stale[name] = r.Outage
+		}
+	}
+	return result{Result: r}
 }
 
 // backoff returns the pause after a failed attempt, of which the first has the number 0.

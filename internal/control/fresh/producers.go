@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"sync"
 
@@ -14,7 +15,6 @@ import (
 	"github.com/sabot-stream/sabot/internal/control/health"
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/objstore"
-	"github.com/sabot-stream/sabot/view"
 )
 
 // followedView is a view of another job.
@@ -47,33 +47,34 @@ func (j *job) followedBy(manifest *pb.Manifest) ([]followedView, error) {
 
 // viewsAfter returns the names of the views downstream of a source.
 func viewsAfter(p *plan.Plan, source *plan.Node) (names []string) {
-	for _, n := range p.Nodes {
-		if n.View != nil && slices.Contains(p.SourcesOf(n), source) {
+	for _, n := range p.Downstream(source) {
+		if n.View != nil {
 			names = append(names, n.View.Name)
 		}
 	}
 	return names
 }
 
-// staleViews returns Result.Stale, given the result of syncProducers. It reports whether that covers
-// all followed views.
-func staleViews(followed []followedView, failures map[plan.ViewAddress]*Error) (stale map[string]*Error, ok bool) {
+// withStaleViews adds the result of syncProducers to r.Stale. It reports whether that covers all
+// followed views.
+func (r Result) withStaleViews(followed []followedView, failures map[plan.ViewAddress]*Error) (_ Result, ok bool) {
+	r.Stale = maps.Clone(r.Stale)
 	for _, f := range followed {
 		failure, isSynced := failures[f.ViewAddress]
 		if !isSynced {
-			return nil, false
+			return Result{}, false
 		}
 		if failure == nil {
 			continue
 		}
-		if stale == nil {
-			stale = map[string]*Error{}
+		if r.Stale == nil {
+			r.Stale = map[string]*Error{}
 		}
 		for _, name := range f.readers {
-			stale[name] = failure
+			r.Stale[name] = failure
 		}
 	}
-	return stale, true
+	return r, true
 }
 
 // syncProducers syncs the jobs of the views that a follower reads, all at once. For each view, it
@@ -120,10 +121,10 @@ func (c *Client) syncProducer(ctx context.Context, views []plan.ViewAddress, fol
 	if err != nil {
 		return Result{}, unreachable(producer.Job, "is in a bucket that cannot be opened", err.Error())
 	}
-	awaits := func(commit *view.View) (build string) {
+	awaits := func(r Result) (build string) {
 		for _, v := range views {
-			m, _ := commit.Find(v.View) // for a missing view, see whyStale
-			build = cmp.Or(build, DescribeBuild(m))
+			m, _ := r.Commit.Find(v.View) // for a missing view, see whyStale
+			build = cmp.Or(build, r.DescribeWait(m))
 		}
 		return build
 	}

@@ -18,8 +18,9 @@ const (
 
 	// pollTime is how long a leader waits for a round before it says what the round is waiting for.
 	pollTime = 500 * time.Millisecond
-	// maxMessage bounds the size of a request or reply in bytes.
-	maxMessage = 64 << 10
+	// These bound the size of messages in bytes. A reply may name all tables of a mirror.
+	maxRequest = 64 << 10
+	maxReply   = 4 << 20
 )
 
 // request is the body of a POST to Path.
@@ -35,8 +36,10 @@ type Reply struct {
 	Done  bool   `json:"done"`
 	Basis string `json:"basis,omitempty"`
 	Epoch uint64 `json:"epoch,omitempty"`
+	// Skipped names unreachable sources, whose input that checkpoint may lack.
+	Skipped []string `json:"skipped,omitempty"`
 
-	// Waiting says what the job is waiting for, unless Done is set.
+	// Waiting says what the job is waiting for. With Done, it describes one of Skipped.
 	Waiting string `json:"waiting,omitempty"`
 	// Ticket identifies the open round. It is empty if the next request must begin a new one.
 	Ticket string `json:"ticket,omitempty"`

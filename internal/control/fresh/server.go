@@ -5,6 +5,7 @@ import (
 	"crypto/subtle"
 	"encoding/json"
 	"errors"
+	"maps"
 	"net/http"
 	"slices"
 	"sync"
@@ -108,7 +109,9 @@ func (s *Server) sync(ctx context.Context, r request) (Reply, error) {
 		if t != nil {
 			reply, err := t.Sync(ctx, coord.SyncRequest{Wait: pollTime, Edit: r.Edit, Ticket: r.Ticket})
 			if err == nil && reply.Done {
-				return Completed(reply.Manifest), nil
+				done := Completed(reply.Manifest)
+				done.Skipped, done.Waiting = slices.Sorted(maps.Keys(reply.Skipped)), secret.Redact(reply.Skipped.First())
+				return done, nil
 			}
 			if err == nil {
 				return Reply{Waiting: secret.Redact(reply.Waiting), Ticket: reply.Ticket}, nil
@@ -128,7 +131,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, post *http.Request) {
 	control := http.NewResponseController(w)
 	_ = control.SetReadDeadline(time.Now().Add(replyTimeout)) // only test recorders lack deadlines
 	var r request
-	if err := json.NewDecoder(http.MaxBytesReader(w, post.Body, maxMessage)).Decode(&r); err != nil || r.Nonce == "" {
+	if err := json.NewDecoder(http.MaxBytesReader(w, post.Body, maxRequest)).Decode(&r); err != nil || r.Nonce == "" {
 		http.Error(w, "the body must be a JSON object with the nonce of the job's lease", http.StatusBadRequest)
 		return
 	}

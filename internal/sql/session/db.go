@@ -135,8 +135,8 @@ type Session struct {
 	pinned *pinned // nil unless the session is between Pin and Unpin
 	// deferred is nil unless the session is between DeferEdits and the end of its transaction.
 	deferred *Edits
-	// staleViews has fresh.Result.Stale of the last sync of each job, which a transaction may keep reading.
-	staleViews map[string]map[string]*fresh.Error
+	// synced has the last sync of each job, whose commit a transaction may keep reading.
+	synced map[string]fresh.Result
 
 	User, Database string // only reported
 	ProcessID      uint32 // the result of pg_backend_pid

@@ -85,6 +85,8 @@ func (x *execution) findToRead(ctx context.Context, name []parser.Ident) (jobRel
 		if err := x.checkFresh(found.job, found.view); err != nil {
 			return jobRelation{}, err
 		}
+	} else if outage := x.synced[found.job].Outage; outage != nil {
+		return jobRelation{}, x.explainSync(found.job, outage, false)
 	}
 	return found, nil
 }
@@ -118,7 +120,7 @@ func (x *execution) viewsAfterSync(ctx context.Context, job string, name []parse
 		}
 	}
 	names := x.namesIn(job, name)
-	o.Awaits = func(commit *view.View) string { return x.buildAmong(job, commit, names) }
+	o.Awaits = func(r fresh.Result) string { return x.waitAmong(job, r, names) }
 	_, err := fetch(x, syncOfJob(job), func() (struct{}, error) { return struct{}{}, x.syncJob(ctx, job, o) })
 	if errors.Is(err, objstore.ErrNotFound) { // the job has been removed since the last sync
 		return nil, false, nil
@@ -147,22 +149,26 @@ func (x *execution) namesIn(job string, first []parser.Ident) []parser.Ident {
 	return names
 }
 
-// buildAmong describes a relation with one of some names that is being built, or returns "".
-func (x *execution) buildAmong(job string, commit *view.View, names []parser.Ident) string {
+// waitAmong describes a build or an outage that holds up a relation with one of some names, or
+// returns "".
+func (x *execution) waitAmong(job string, synced fresh.Result, names []parser.Ident) string {
+	commit := synced.Commit
 	views, _ := x.jobs.Visible(job, commit) // viewsOf reports a damaged plan
 	for _, id := range names {
 		if v := viewNamed(views, id); v != nil {
-			if build := fresh.DescribeBuild(v); build != "" {
-				return build
+			if why := synced.DescribeWait(v); why != "" {
+				return why
 			}
 			continue
 		}
-		if !checkpoint.HasUnfinishedResults(commit.Manifest()) { // which saves listing the tables
+		if synced.Outage == nil && !checkpoint.HasUnfinishedResults(commit.Manifest()) { // which saves listing the tables
 			continue
 		}
 		tables, _ := commit.MirroredTables()
 		if t := tableNamed(tables, id); t != nil && t.IsBeingRead() {
 			return fmt.Sprintf("table %s is being read for a view", t.Name)
+		} else if t != nil && synced.Outage != nil {
+			return synced.DescribeOutage()
 		}
 	}
 	return ""
@@ -182,10 +188,11 @@ func (x *execution) syncJob(ctx context.Context, job string, o fresh.Options) er
 		return cmp.Or(context.Cause(ctx), err)
 	}
 	x.jobs.Advance(job, synced.Commit)
-	if x.staleViews == nil {
-		x.staleViews = map[string]map[string]*fresh.Error{}
+	if x.synced == nil {
+		x.synced = map[string]fresh.Result{}
 	}
-	x.staleViews[job] = synced.Stale
+	synced.Commit = nil // An idle session must not keep it alive.
+	x.synced[job] = synced
 	delete(x.fetched, viewsOfJob(job))
 	return nil
 }
@@ -221,9 +228,9 @@ func (x *execution) explainSync(job string, e *fresh.Error, edit bool) error {
 }
 
 // checkFresh refuses a view that the last sync of its job has not advanced. The job has set it
-// aside or is building it, or it depends on another job that cannot be reached.
+// aside or is building it, or it depends on a source or another job that cannot be reached.
 func (x *execution) checkFresh(job string, v *view.Materialized) error {
-	if stale := x.staleViews[job][v.Name]; stale != nil {
+	if stale := x.synced[job].Stale[v.Name]; stale != nil {
 		return x.explainSync(job, stale, false)
 	}
 	if v.Building != "" {

@@ -18,7 +18,6 @@ import (
 	"github.com/sabot-stream/sabot/internal/control/request"
 	"github.com/sabot-stream/sabot/internal/parser"
 	"github.com/sabot-stream/sabot/internal/plan"
-	"github.com/sabot-stream/sabot/view"
 )
 
 const (
@@ -284,8 +283,8 @@ func (w *editWaiter) hasLostSharedBuild(job storedJob) bool {
 }
 
 // unfinishedBuild implements fresh.Options.Awaits.
-func (w *editWaiter) unfinishedBuild(commit *view.View) string {
-	if job, err := decodeJob(commit); err == nil && w.isSettled(job) { // wait handles the other cases
+func (w *editWaiter) unfinishedBuild(r fresh.Result) string {
+	if job, err := decodeJob(r.Commit); err == nil && w.isSettled(job) { // wait handles the other cases
 		return w.progress(job)
 	}
 	return ""

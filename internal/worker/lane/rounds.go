@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base"
 )
@@ -27,10 +28,10 @@ type Reached struct {
 
 // laneRounds is the progress of a source lane in the rounds.
 type laneRounds struct {
-	requested atomic.Uint64 // the latest round that has begun
-	open      uint64        // the latest one that the lane has noticed
-	behind    int           // splits that have yet to reach its end
-	epoch     uint64        // of the manifest from which the lane started
+	requested atomic.Pointer[pb.Round] // the latest round that has begun
+	open      uint64                   // the latest one that the lane has noticed
+	behind    int                      // splits that have yet to reach its end
+	epoch     uint64                   // of the manifest from which the lane started
 
 	// These two apply to the time since the last barrier. A position that has moved without rows
 	// needs a checkpoint eventually, but no round waits for that.
@@ -59,8 +60,8 @@ func (p *probe) begin(round uint64) {
 
 // BeginRound makes the lanes look for the end of their input. Without a call, they start in round
 // 1.
-func (s *Set) BeginRound(round uint64) {
-	if round > 1 && !checkpoint.InWaves(s.manifest.Load()) { // A task cannot ask for a checkpoint.
+func (s *Set) BeginRound(round *pb.Round) {
+	if round.Number > 1 && !checkpoint.InWaves(s.manifest.Load()) { // A task cannot ask for a checkpoint.
 		s.snapshots.bulk.noteSync()
 	}
 	for _, l := range s.sources {
@@ -109,11 +110,15 @@ func (s *Set) Behind() string {
 // joinRound reports whether a round has begun since its last call. All splits are then due for a
 // poll.
 func (l *sourceLane) joinRound() bool {
-	round := max(1, l.rounds.requested.Load())
+	requested := l.rounds.requested.Load()
+	round := max(1, requested.GetNumber())
 	if round == l.rounds.open {
 		return false
 	}
 	l.rounds.open = round
+	for _, in := range l.inputs {
+		in.isSkipped = slices.Contains(requested.GetSkipped(), in.name)
+	}
 	for _, s := range l.splits {
 		s.retry = time.Time{}
 	}
@@ -121,7 +126,7 @@ func (l *sourceLane) joinRound() bool {
 }
 
 // joinsRounds reports whether rounds wait for the split.
-func (s *activeSplit) joinsRounds() bool { return !s.in.hidden || s.reached > 0 }
+func (s *activeSplit) joinsRounds() bool { return !s.in.isSkipped && (!s.in.hidden || s.reached > 0) }
 
 // countBehind counts the splits that have yet to reach the end of the open round.
 func (l *sourceLane) countBehind() {

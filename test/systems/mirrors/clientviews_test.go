@@ -113,3 +113,39 @@ func TestRetryDoesNotWidenAClientView(t *testing.T) {
 	r.expectFailed()
 	r.expect("table meters.v", "1,9")
 }
+
+func TestAFreshReadDoesNotWaitForAnotherViewsDatabase(t *testing.T) {
+	near := servertest.StartPostgres(t).Database(t)
+	t.Parallel()
+	t.Cleanup(near.DropSlots)
+	near.Exec("create table near (id int primary key); insert into near values (1)")
+	r := newOnDemandRig(t, fmt.Sprintf("connector = 'postgres', url = '%s', create = true", near.URL))
+	server := servertest.StartPostgres(t)
+	far := server.Database(t)
+	far.Exec("create table far (id int primary key); insert into far values (10)")
+	r.more = fmt.Sprintf(`create table far with (connector = 'postgres', url = '%s', table = 'far', create = true);
+		create materialized view a as select sum(id) from near;
+		create materialized view b as select sum(id) from far;
+		create materialized view c as select a.sum + b.sum from a, b;`, far.URL)
+	r.run()
+	job := r.background(run.Run)
+	const fresh = "set max_staleness = 0; set search_path = meters; "
+	r.await(func() string { return strings.TrimPrefix(r.ask(fresh+"table c"), "11") }, job)
+
+	server.Stop()
+	near.Exec("insert into near values (2)")
+	waiting := make(chan string, 1)
+	go func() { waiting <- r.ask(fresh + "table c") }()
+	r.expect(fresh+"table a", "3")
+	r.expect(fresh+"table a", "3")
+	if len(waiting) > 0 {
+		t.Fatalf("a view of the stopped database has answered %s", <-waiting)
+	}
+	if err := server.Resume(); err != nil {
+		t.Fatal(err)
+	}
+	if got := <-waiting; got != "13" {
+		t.Errorf("after the outage, got %s, want 13", got)
+	}
+	job.Kill()
+}
