@@ -92,7 +92,7 @@ func (c *Client) Sync(ctx context.Context, name string, o Options) (Result, erro
 	return c.sync(ctx, name, o, nil)
 }
 
-// Last returns the commit that the latest sync of a job has returned, or nil. It makes no request.
+// Last returns the commit of a job's latest sync without an outage, or nil. It makes no request.
 func (c *Client) Last(name string) *view.View {
 	if j := c.known(name); j != nil {
 		return j.lastSuccess().Commit
@@ -177,7 +177,9 @@ func (c *Client) syncOnce(ctx context.Context, name string, o Options, followers
 			return Result{}, err
 		}
 		if r, areSynced := r.withStaleViews(followed, failures); asked && areSynced {
-			j.noteSuccess(success{Result: r, began: began, follows: len(followed) > 0})
+			if r.Outage == nil { // The sync before an outage still satisfies Options.MaxStaleness.
+				j.noteSuccess(success{Result: r, began: began, follows: len(followed) > 0})
+			}
 			return r, nil
 		}
 		if failures, err = c.syncProducers(ctx, r.Commit.Manifest(), followed, followers); err != nil {

@@ -265,6 +265,23 @@ func TestMaxStalenessSkipsOnlyRecentSyncsOfTheSameBasis(t *testing.T) {
 	mustCall()
 }
 
+func TestMaxStalenessCountsFromTheSyncBeforeAnOutage(t *testing.T) {
+	r := newRig(t)
+	r.lead("a")
+	mustCall := func(limit time.Duration, skipped coord.Outages) {
+		wait := r.begin(t.Context(), Options{MaxStaleness: limit, Awaits: func(Result) string { return "" }})
+		r.nextCall().answer <- coord.SyncReply{Done: true, Manifest: r.manifest.Load(), Skipped: skipped}
+		r.wantEpoch(wait, 1)
+	}
+	mustCall(0, nil)
+	r.clock.skipped.Add(int64(2 * time.Hour))
+	mustCall(0, coord.Outages{"orders": "source orders is unreachable"})
+	ctx, cancel := context.WithTimeout(t.Context(), tier.Timeout)
+	defer cancel()
+	r.wantEpoch(r.begin(ctx, Options{MaxStaleness: 3 * time.Hour}), 1)
+	mustCall(time.Hour, nil)
+}
+
 func TestTimeoutNamesWhatTheJobWaitsFor(t *testing.T) {
 	r := newRig(t)
 	r.lead("a")
