@@ -43,6 +43,9 @@ func (r *rig) act(commit bool) {
 				r.note("committed epoch=%d", m.Committed.Manifest.Epoch)
 			case *pb.ToWorker_Round:
 				r.note("round %d", m.Round.Number)
+				for _, source := range m.Round.Skipped {
+					r.note("skip %s", source)
+				}
 			case *pb.ToWorker_Stop:
 				r.note("stop")
 			}

@@ -1,6 +1,8 @@
 package coord
 
 import (
+	"maps"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -26,10 +28,13 @@ func (r *rig) sync(edit bool) uint64 {
 	return r.m.RequestSync(edit, r.now)
 }
 
-func (r *rig) wantSynced(round uint64) {
+func (r *rig) wantSynced(round uint64, skipped ...string) {
 	r.t.Helper()
 	if got := r.m.Synced(); got != round {
 		r.t.Fatalf("round %d is done, want %d", got, round)
+	}
+	if got := slices.Sorted(maps.Keys(r.m.rounds.doneSkipped)); !slices.Equal(got, skipped) {
+		r.t.Fatalf("round %d has skipped %q, want %q", round, got, skipped)
 	}
 }
 
@@ -189,6 +194,78 @@ func TestEditDoesNotWaitForTheOpenRound(t *testing.T) {
 	r.wantSynced(0)
 	r.m.Checked(ListRequest{"src", round}, r.now)
 	r.wantSynced(round)
+}
+
+// timeOutSync does what Driver.Sync does once its wait has elapsed.
+func (r *rig) timeOutSync() {
+	r.m.skipUnreachable(r.now)
+	r.act(true)
+}
+
+func readerOutage() *pb.Load {
+	return &pb.Load{Outages: []*pb.Outage{{Name: "src", Error: "refused"}, {Name: "out", Sink: true}}}
+}
+
+func TestRoundSkipsAFailingListing(t *testing.T) {
+	r := newSyncRig(t)
+	r.m.set.Listed, r.m.set.ListedOnEdit = []string{"src"}, []string{Requests}
+	r.m.set.ListingOutages = func(time.Time) []ListingOutage { return []ListingOutage{{Source: "src", Error: "refused"}} }
+	r.sync(true)
+	r.want("round 2", "list src for 2", "list (requests) for 2")
+	r.timeOutSync()
+	r.want("round 3", "skip src", "list (requests) for 3")
+	r.progress(&pb.Progress{Rows: 10, CaughtUp: 3, CoveredBy: 1})
+	r.timeOutSync()
+	r.want()
+	r.wantSynced(0)
+	r.m.Checked(ListRequest{Requests, 3}, r.now)
+	r.wantSynced(3, "src")
+}
+
+func TestRoundSkipsAnUnreachableReader(t *testing.T) {
+	r := newSyncRig(t)
+	r.sync(false)
+	r.timeOutSync()
+	r.want("round 2") // The source is merely slow.
+	r.progress(&pb.Progress{Rows: 10, CaughtUp: 1, CoveredBy: 1, Load: readerOutage()})
+	r.timeOutSync()
+	r.timeOutSync()
+	r.want("round 3", "skip src")
+	r.sync(false)
+	r.progress(&pb.Progress{Rows: 11, CaughtUp: 3, CoveredBy: 2})
+	r.want("round 4", "snapshot 2 gen=1") // The next round tries the source again.
+	r.report(r.fit(2, 11))
+	r.wantSynced(3, "src")
+	r.progress(&pb.Progress{Rows: 11, CaughtUp: 4, CoveredBy: 2})
+	r.wantSynced(4)
+}
+
+func TestRestartedWorkersLearnWhatARoundSkips(t *testing.T) {
+	r := newSyncRig(t)
+	r.sync(false)
+	r.progress(&pb.Progress{Rows: 10, CaughtUp: 1, CoveredBy: 1, Load: readerOutage()})
+	r.timeOutSync()
+	r.want("round 2", "round 3", "skip src")
+	r.register()
+	r.progress(&pb.Progress{Load: readerOutage()})
+	r.log = nil
+	r.timeOutSync()
+	r.want("round 4", "skip src")
+	r.progress(&pb.Progress{CaughtUp: 4, CoveredBy: 1})
+	r.wantSynced(4, "src")
+}
+
+func TestShortRunSkipsNoSource(t *testing.T) {
+	r := newRig(t)
+	r.m.set.UntilIdle = time.Hour
+	r.m.rounds = firstRound(r.m.manifest, r.m.set, r.now)
+	r.register()
+	r.progress(&pb.Progress{Load: readerOutage()})
+	round := r.sync(false)
+	r.log = nil
+	r.timeOutSync()
+	r.want()
+	r.wantWaiting(round, "source src is unreachable: refused")
 }
 
 func TestTicketsOfOtherTermsAreIgnored(t *testing.T) {
