@@ -66,6 +66,9 @@ func (h *host) announceSyncs(ctx context.Context, driver *coord.Driver) {
 			}
 		}
 		pause = max(syncPause, h.Clock.Now().Sub(began)) // The build gets at least half of the time.
+		if len(reply.Skipped) > 0 {
+			continue // A pulse cannot name the sources whose input is missing.
+		}
 		if err := monitor.AnnounceSync(ctx, health.Log{Store: *h.store}, driver, before.Epoch); err != nil {
 			h.Log.Info("could not announce a sync", "error", err)
 		}
