@@ -162,7 +162,8 @@ func (c *connection) handle(ctx context.Context, message pgproto3.FrontendMessag
 		return errTerminated
 	}
 	defer watchPeer(c.stream, c.reader.Buffer.(*bufio.Reader), cancel)()
-	if c.isLarge.Store(false); c.Held() > inline.SmallBytes {
+	c.isLarge.Store(false)
+	if c.Held() > inline.SmallBytes {
 		c.markLarge()
 	}
 	c.source = ""

@@ -47,7 +47,8 @@ func (n *node) charge(bytes int64) {
 // chargeOutput precedes the emission of a batch by a projection. Repeating a column costs the
 // projection nothing, but the next operator may copy all of the batch at once.
 func (n *node) chargeOutput(bytes int64) error {
-	if n.charge(bytes); n.reserve != nil && bytes >= minWorking {
+	n.charge(bytes)
+	if n.reserve != nil && bytes >= minWorking {
 		return n.reserve(bytes)
 	}
 	return nil
