@@ -38,8 +38,9 @@ type Capture struct {
 	// Refresh is like CaptureSource.Resnapshot, for a table with a key of which the job reads more columns
 	// than before. The reader keeps following the log, and also returns each row as an OpUpdate, outside any
 	// transaction. Its lag is not empty until it has returned them all. If Refresh is nil, the job takes a
-	// new snapshot.
-	Refresh func(at Position) Position
+	// new snapshot. kept lists the columns that the job has read so far. The position may still
+	// describe others, if no checkpoint has followed the edit that gave them up.
+	Refresh func(at Position, kept []string) Position
 	// Repair returns the position at which the reader reads some rows from the table again, at a point of
 	// the log that is consistent with its other rows. It returns each row as an OpUpdate, or as an OpDelete
 	// if the table lacks it. Its lag is not empty until then. A key has the text of types.Format for each

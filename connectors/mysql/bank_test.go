@@ -92,7 +92,7 @@ func TestRefreshIsConsistent(t *testing.T) {
 		r.Schema = arrow.NewSchema(wide.Fields()[:wide.NumFields()-1], nil)
 		f.expect()
 		stop := transfer(t, db)
-		r.Schema, r.Position = wide, r.Source.Capabilities().Capture.Refresh(r.Position)
+		r.Schema, r.Position = wide, r.Source.Capabilities().Capture.Refresh(r.Position, nil)
 		f.maxRows = 100
 		must(t, f.readUntil("a chunk", func() bool { return strings.Contains(string(r.Position), "after") }))
 		f.stop()

@@ -12,7 +12,7 @@ import (
 // table is level with the others in between.
 
 // refresh implements connectors.Capture.Refresh.
-func (s tableSource) refresh(at connectors.Position) connectors.Position {
+func (s tableSource) refresh(at connectors.Position, _ []string) connectors.Position {
 	p, err := decodePosition(at)
 	if err != nil || p.Table.Phase != complete { // the job does not have all rows
 		return s.Resnapshot(at)

@@ -208,7 +208,7 @@ func TestLogDoesNotWaitForSnapshot(t *testing.T) {
 				m.stop()
 				added := m.query("t", 2, isDeclared)
 				widened.Schema = m.table("u").Schema
-				widened.Position = widened.Source.Capabilities().Capture.Refresh(widened.Position)
+				widened.Position = widened.Source.Capabilities().Capture.Refresh(widened.Position, nil)
 				other := m.For(t)
 				other.Exec("begin", hold)
 				m.Exec("delete from u where id = 1")

@@ -49,6 +49,20 @@ func (d *definition) allColumns() []otherColumn {
 	return all
 }
 
+// restrictedTo returns the definition that a reader of fewer columns would have recorded.
+func (d *definition) restrictedTo(columns []string) *definition {
+	used := d.withInputs(columns, d.Key)
+	isUnused := func(c sourceColumn) bool { return !slices.Contains(used, c.Name) }
+	next := *d
+	next.Columns = slices.DeleteFunc(slices.Clone(d.Columns), isUnused)
+	if d.Lineage != nil {
+		isUsed := func(c otherColumn) bool { return next.columnNumbered(c.Number) != nil }
+		next.Lineage = new(*d.Lineage)
+		next.Lineage.Others = slices.DeleteFunc(d.allColumns(), isUsed)
+	}
+	return &next
+}
+
 // lineageAfter returns the lineage that follows a definition, which is nil at the start of a copy.
 func (c *catalog) lineageAfter(was *definition, used []string) *lineage {
 	l := &lineage{Copied: c.Attributes, Attributes: c.Attributes}

@@ -177,12 +177,15 @@ func (s Source) Resnapshot(at connectors.Position) connectors.Position {
 }
 
 // refresh implements connectors.Capture.Refresh.
-func (s Source) refresh(at connectors.Position) connectors.Position {
+func (s Source) refresh(at connectors.Position, kept []string) connectors.Position {
 	p, err := decodePosition(at)
 	if err != nil || p.Resync || p.Repair != nil || (p.Copying && !p.Refresh) { // the job does not have all rows
 		return s.Resnapshot(at)
 	}
 	p.Copying, p.Refresh, p.After = true, true, nil
+	if p.Table != nil {
+		p.Table = p.Table.restrictedTo(kept)
+	}
 	return p.encode()
 }
 

@@ -87,7 +87,7 @@ func (r *reporter) continuedSource(n, s *plan.Node, recopied map[string]bool) {
 		takeSnapshot(n, kept.Splits[0])
 		r.note(n, "", Changed, "its table is read again, so that the results agree with the mirror's new copy")
 	case added != nil:
-		sendAgain(n, kept.Splits[0])
+		sendAgain(n, s, kept.Splits[0])
 		r.note(n, "", Changed, "its table is read again, to store the columns (%s) too", strings.Join(added, ", "))
 	case !plan.SameOptions(s, n):
 		r.noteSource(n, Changed, "its options have changed")
@@ -112,16 +112,23 @@ func (r *reporter) isRetimed(n, s *plan.Node) bool {
 	return after.Timed() || r.continuesIn[n] != nil
 }
 
-// sendAgain positions a captured table so that it sends all of its rows as updates.
-func sendAgain(n *plan.Node, split *pb.Split) {
-	impl := n.Impl.(connectors.CaptureSource)
-	again := impl.Capabilities().Capture.Refresh
-	if again == nil {
-		again = impl.Resnapshot
+// sendAgain positions a captured table so that it sends all of its rows as updates. s is its source
+// in the stored plan.
+func sendAgain(n, s *plan.Node, split *pb.Split) {
+	if split.Position == "" { // Its first snapshot has yet to begin.
+		return
 	}
-	if split.Position != "" { // otherwise its first snapshot has yet to begin
-		split.Position = string(again(connectors.Position(split.Position)))
+	impl, at := n.Impl.(connectors.CaptureSource), connectors.Position(split.Position)
+	refresh := impl.Capabilities().Capture.Refresh
+	if refresh == nil {
+		split.Position = string(impl.Resnapshot(at))
+		return
 	}
+	var kept []string
+	for _, c := range s.Columns {
+		kept = append(kept, c.Name)
+	}
+	split.Position = string(refresh(at, kept))
 }
 
 // resume removes and returns the progress of a source or sink that an earlier plan had, or nil.

@@ -253,7 +253,7 @@ func (d *inputDescriber) source(ctx context.Context, n *plan.Node, req connector
 	switch {
 	case known == nil: // it has nothing to continue
 	case !slices.Contains(d.intent.Resnapshot, n.Name):
-		source.follow(connectors.IdentityOf(known.Schema))
+		source.follow(d.recordedIdentity(n, known.Schema, source.Schema))
 		return source, d.checkMigration(ctx, n, source, req)
 	case known.Schema != nil && d.was.Inputs[n.Name] == nil && d.intent.followsMigration(d.was, n): // for SQL, see resolve
 		source.Schema = withoutAddedColumns(source.Schema, known.Schema)

@@ -54,6 +54,18 @@ func (a *analysis) findDroppedColumns() (all []*pb.Rejection) {
 	return all
 }
 
+// findReplacedColumns converts the rejections of readers that have missed a column, although the
+// start finds all columns. One without an id, as in MySQL, has then been added again.
+func (a *analysis) findReplacedColumns(dropped []*pb.Rejection) (all []*pb.Rejection) {
+	for _, r := range dropped {
+		replaced := &pb.Rejection{Operator: r.Operator, Cause: pb.Rejection_CHANGED_TABLE, Error: r.Error}
+		if yieldsToSnapshot(a.facts.Stored, a.resumed, replaced) {
+			all = append(all, replaced)
+		}
+	}
+	return all
+}
+
 // continuedCapture returns the stored node and the committed columns of a captured table that SQL continues to read.
 // For any other source, it returns nil.
 func (a *analysis) continuedCapture(source Source) (*plan.Node, *arrow.Schema) {

@@ -101,6 +101,9 @@ func (a *analysis) findRejections() error {
 			all = append(all, r)
 		}
 	}
+	if len(all) == len(known) && a.input.Err == nil {
+		all = append(all, a.findReplacedColumns(vague)...)
+	}
 	if len(all) > len(known) && a.storedContainment().CanContinue(a.resumed, all) {
 		return rejected{all, !a.storedContainment().CanSetAside(a.resumed, all)}
 	}

@@ -5,10 +5,14 @@ import (
 	"fmt"
 	"maps"
 	"reflect"
+	"slices"
+
+	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/rows/schemacodec"
 )
 
@@ -22,6 +26,21 @@ func (s *Source) follow(recorded connectors.Identity) {
 	if next := recorded.Update(s.found); !reflect.DeepEqual(next, s.found) {
 		s.Schema = connectors.WithIdentity(s.Schema, next)
 	}
+}
+
+// recordedIdentity returns the identity that a source must continue. If an unused column of a
+// captured table has been replaced, a new statement means the column that has the name now.
+func (d *inputDescriber) recordedIdentity(n *plan.Node, known, now *arrow.Schema) connectors.Identity {
+	recorded, found := connectors.IdentityOf(known), connectors.IdentityOf(now)
+	was, capture := d.was.Node(n.Name), connectors.OfSource(n.Impl).Capture
+	if was == nil || capture == nil || !capture.CopiesAgain {
+		return recorded
+	}
+	recorded.Fields = slices.DeleteFunc(slices.Clone(recorded.Fields), func(f connectors.Field) bool {
+		id, exists := found.IDOf(f.Path...)
+		return exists && id != f.ID && was.ColumnIndex(f.Path[0]) < 0
+	})
+	return recorded
 }
 
 // compareSources fails if a source has changed in a way that the job cannot follow. Otherwise it updates
