@@ -2,6 +2,7 @@ package connectors
 
 import (
 	"context"
+	"fmt"
 
 	"github.com/apache/arrow-go/v18/arrow"
 )
@@ -142,6 +143,16 @@ type LogReader interface {
 	InTransaction() bool
 	Close() error
 }
+
+// TableError is an error of a LogReader that concerns only one of its tables. The job may be able
+// to continue without the results of that table.
+type TableError struct {
+	Source string // CapturedTable.Name
+	Err    error
+}
+
+func (e *TableError) Error() string { return fmt.Sprintf("source %q: %v", e.Source, e.Err) }
+func (e *TableError) Unwrap() error { return e.Err }
 
 // AsCapture returns a source as a CaptureSource if it is configured to follow a change log.
 func AsCapture(source any) (CaptureSource, bool) {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/internal/ledger"
+	"github.com/sabot-stream/sabot/connectors/internal/plancheck"
 	"github.com/sabot-stream/sabot/connectors/mysql/internal/server"
 	"github.com/sabot-stream/sabot/internal/base"
 )
@@ -254,7 +255,7 @@ func (f *feed) postpone(t *table, err error) error {
 	case now.Sub(t.trouble.failsSince) < tableErrorPatience:
 		return nil
 	case t.role != mirrored:
-		return server.Invalid("source %q: copy table %s: %v", t.Name, t.name, err)
+		return plancheck.Blame(t.Name, server.Invalid("copy table %s: %v", t.name, err))
 	}
 	f.setAside(t, fmt.Sprintf("reading it fails: %v", err), "make the table readable, or exclude it")
 	return nil

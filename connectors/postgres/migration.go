@@ -180,7 +180,7 @@ func (t *capture) checkQueried(c *catalog, incarnation, user string) error {
 		return t.checkPlan(c, user)
 	}
 	if problem := t.source.problem(c, user); problem != "" {
-		return invalid("source %q: %s", t.Name, problem)
+		return plancheck.Blame(t.Name, invalid("%s", problem))
 	}
 	return t.checkPlan(c, user)
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/connectors/internal/plancheck"
 )
 
 // A copy that has failed, as while a migration locks its table, is tried again
@@ -28,7 +29,7 @@ type postponement struct {
 func (f *feed) postpone(t *capture, err error) error {
 	mayPass := sqlState(err) == lockNotAvailable || isRedefined(err) || errors.Is(err, errNoFreeSlot)
 	if !mayPass && t.source.mirror == nil { // no listing would report the problem
-		return err
+		return plancheck.Blame(t.Name, err)
 	}
 	if f.queries.IsClosed() || len(f.tables) == 1 { // nothing could continue
 		return retry("%v", err)

@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/connectors/internal/plancheck"
 )
 
 // minPatience is how far the log first trails while a snapshot is pending.
@@ -209,14 +210,14 @@ func (f *feed) prepare(ctx context.Context) (slotState, error) {
 			err = t.source.checkSetup(ctx, f.queries, c, f.slot)
 		}
 		if err != nil {
-			return slot, fmt.Errorf("source %q: %w", t.Name, err)
+			return slot, plancheck.Blame(t.Name, err)
 		}
 		if sql := t.source.publishTable(c); sql != "" {
 			err := publishSafely(ctx, f.queries, c.table, setLockTimeout(f.publishingWait(ctx, c.OID))+"; "+sql)
 			if sqlState(err) == uniqueViolation || sqlState(err) == duplicateObject {
 				return slot, errRestart // another job was faster
 			} else if err != nil {
-				if err := f.postpone(t, fmt.Errorf("source %q: %s: %w", t.Name, sql, err)); err != nil {
+				if err := f.postpone(t, fmt.Errorf("%s: %w", sql, err)); err != nil {
 					return slot, err
 				}
 			}

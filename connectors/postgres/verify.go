@@ -60,7 +60,7 @@ func (f *feed) checkPlans(ctx context.Context, db *pgx.Conn, tables []*capture) 
 		case t.source.isOnDemand() && (catalogs[i] == nil || t.source.problem(catalogs[i], user) != ""):
 			return nil, t.replan("is gone, or cannot be read")
 		case catalogs[i] == nil:
-			return nil, fmt.Errorf("source %q: %w", t.Name, t.source.errNoTable(cmp.Or(t.Declared, t.Name), user))
+			return nil, plancheck.Blame(t.Name, t.source.errNoTable(cmp.Or(t.Declared, t.Name), user))
 		case t.source.mirrors() && !t.source.takesUpserts():
 			if err := t.checkQueried(catalogs[i], f.incarnation, user); err != nil {
 				return nil, err

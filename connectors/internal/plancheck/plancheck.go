@@ -97,5 +97,5 @@ func Blame(source string, err error) error {
 	if change, ok := errors.AsType[*connectors.ChangeError](err); ok {
 		change.Source = source
 	}
-	return fmt.Errorf("source %q: %w", source, err)
+	return &connectors.TableError{Source: source, Err: err}
 }

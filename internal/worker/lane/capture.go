@@ -205,6 +205,9 @@ func (c *changeLog) advise(err error) error {
 			names = append(names, name)
 		}
 	}
+	if table, ok := errors.AsType[*connectors.TableError](err); ok {
+		sources = []string{table.Source}
+	}
 	err = c.splits[0].in.impl.Capabilities().Advise(err, names...)
 	switch {
 	case changed == "":
