@@ -31,7 +31,8 @@ func (f *feed) postpone(t *capture, err error) error {
 	if !mayPass && t.source.mirror == nil { // no listing would report the problem
 		return plancheck.Blame(t.Name, err)
 	}
-	if f.queries.IsClosed() || len(f.tables) == 1 { // nothing could continue
+	needsLog := len(f.tables) > 1 || t.at.hasAllRows() // During a refresh, the table's results advance.
+	if f.queries.IsClosed() || !needsLog {
 		return retry("%v", err)
 	}
 	now := wall.Now()
