@@ -34,6 +34,7 @@ type lineage struct {
 // otherColumn is a column that is excluded, unused or dropped.
 type otherColumn struct {
 	Name     string `json:"name"`
+	Former   string `json:"former,omitempty"` // its name before the last rename
 	Number   int    `json:"n"`
 	Dropped  bool   `json:"dropped,omitempty"`
 	Optional bool   `json:"optional,omitempty"` // the log may lack it
@@ -80,6 +81,12 @@ func (c *catalog) lineageAfter(was *definition, used []string) *lineage {
 		if c.columnNumbered(old.Number) == nil {
 			l.Others = append(l.Others, otherColumn{Name: old.Name, Number: old.Number, Dropped: true, Optional: true})
 		}
+		i := slices.IndexFunc(l.Others, func(now otherColumn) bool { return now.Number == old.Number })
+		if i >= 0 && l.Others[i].Name != old.Name {
+			l.Others[i].Former = old.Name
+		} else if i >= 0 {
+			l.Others[i].Former = old.Former
+		}
 	}
 	return l
 }
@@ -96,9 +103,14 @@ func (d *definition) columnNumbered(number int) *sourceColumn {
 // copy. Otherwise one was renamed for a while, and a name may stand for another column, even an
 // excluded one.
 func (l *lineage) explains(all []otherColumn, logged []string) bool {
+	isTaken := func(name string) bool {
+		return slices.ContainsFunc(all, func(c otherColumn) bool { return c.Name == name })
+	}
 	for _, c := range all {
 		switch {
 		case len(logged) > 0 && logged[0] == c.Name:
+			logged = logged[1:]
+		case len(logged) > 0 && logged[0] == c.Former && !isTaken(c.Former): // The job reads neither name.
 			logged = logged[1:]
 		case c.Optional, len(logged) == 0 && c.Number > l.Copied:
 			// It had been dropped, is not logged, or had yet to be added.

@@ -54,7 +54,7 @@ type remedy int
 
 const (
 	noRemedy     remedy = iota
-	newSources          // like newSnapshots, but only for the readers of a retyped column
+	newSources          // like newSnapshots, but only for the readers of a changed column
 	newSnapshots        // read the tables again that a migration has changed
 	undoRequests        // revert the statements whose views have failed in their first build
 )

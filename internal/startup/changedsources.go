@@ -17,7 +17,7 @@ import (
 // If a migration changes a column or the key of a captured table, the job takes the first of these
 // steps that works, however the table is declared and whoever reads it:
 //
-//	rebuild the readers of a retyped column from a new source, while the old one serves the others
+//	rebuild the readers of a changed column from a new source, while the old one serves the others
 //	read the table again, and rebuild the results whose columns have changed
 //	set aside the results that read the column
 //	stop, because each step would lose state
@@ -115,12 +115,13 @@ func yieldsToSnapshot(p *plan.Plan, manifest *pb.Manifest, r *pb.Rejection) bool
 	return len(kept) > 0 && !planner.NeedsEveryChange(kept)
 }
 
-// yieldsToNewSource reports whether a source can continue without a retyped column for some results,
-// while the column's readers are built again. As after any DDL, the connector then checks that the
-// remaining columns have kept their values.
+// yieldsToNewSource reports whether a source can continue without a renamed or retyped column for
+// some results, while the column's readers are built again. As after any DDL, the connector then
+// checks that the remaining columns have kept their values.
 func yieldsToNewSource(p *plan.Plan, manifest *pb.Manifest, r *pb.Rejection) bool {
 	source := p.Node(r.Operator)
-	if r.Cause != pb.Rejection_RETYPED_COLUMN || source == nil || sqlInputOf(p, r.Operator) == nil || !isRepeatable(source) {
+	hasChanged := r.Column != "" && r.Cause != pb.Rejection_DROPPED_COLUMN
+	if !hasChanged || source == nil || sqlInputOf(p, r.Operator) == nil || !isRepeatable(source) {
 		return false
 	}
 	if len(source.Source.Capture.Key) == 0 || isEssential(p, r) { // Without a key, all columns identify a row.
