@@ -205,6 +205,9 @@ func (a Attempt) rejected() rejected {
 func (a Attempt) withRemedy(in Intent, last *pb.Manifest) (Intent, remedy) {
 	for how := a.findings.futile + 1; how.readsTables(); how++ {
 		if again, ok := in.withNewCopies(how, last, a.failedBefore); ok {
+			if !a.rejected().areVital { // Otherwise an undo that fails would stop the job.
+				again.clients, _ = in.clients.undoFailedBuilds(again, last)
+			}
 			return again, how
 		}
 	}

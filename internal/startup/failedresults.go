@@ -118,7 +118,7 @@ func (a *analysis) rejectionsInFacts() []*pb.Rejection {
 	if a.input.Err != nil {
 		return a.clientSourceRejections()
 	}
-	found := append(a.findDroppedColumns(), a.findChangedColumns()...)
+	found := slices.Concat(a.findDroppedColumns(), a.findChangedColumns(), a.findUnboundBuilds())
 	if a.resumed.Build.GetStarts() >= checkpoint.MaxCrashes && a.intent.Rebuild == nil {
 		found = append(found, checkpoint.CrashLoop())
 	}

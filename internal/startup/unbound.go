@@ -54,6 +54,21 @@ func (d *describer) compile(env *Env, intent Intent, outline *plan.Plan, req pla
 	}
 }
 
+// findUnboundBuilds returns a rejection for each view that has lost its input during its first build,
+// so that its statement is undone.
+func (a *analysis) findUnboundBuilds() (all []*pb.Rejection) {
+	if len(a.intent.clients.applied) > 0 { // The request that removes the input may yet be refused.
+		return nil
+	}
+	for _, n := range a.unboundNodes() {
+		builds := func(u plan.Undo) bool { return slices.Contains(u.Built, n.View.Name) }
+		if slices.ContainsFunc(a.intent.clients.undos, builds) && isBuildingAny(a.resumed, a.stored, []string{n.View.Name}) {
+			all = append(all, checkpoint.NewRejection(n.Name, pb.Rejection_SOURCE, a.facts.Unbound[n.View.Name]))
+		}
+	}
+	return all
+}
+
 // unboundResults returns the records of the views that the start has found unbound.
 func (a *analysis) unboundResults() (failed []*pb.Result) {
 	last, stored := a.facts.Last.Manifest, a.intent.clients.stored
