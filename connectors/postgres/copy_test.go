@@ -103,6 +103,23 @@ func TestLockedTableIsPostponed(t *testing.T) {
 	m.expect()
 }
 
+// The position describes a column that the job has given up, and the refresh reads its namesake.
+func TestRefreshOfAReplacedColumn(t *testing.T) {
+	t.Parallel()
+	m := newMirrorRig(t, server.Get(t), "create table u (id int primary key, v int); insert into u values (1, 2)")
+	m.plan()
+	r := m.query("u", 2, true)
+	m.expect()
+	m.stop()
+	m.Exec("alter table u drop v, add v int default 7")
+	r.Described = nil // A start records the new column.
+	r.Position = r.Source.Capabilities().Capture.Refresh(r.Position, []string{"id"})
+	m.expect()
+	if d := m.diff(r); d != "" {
+		t.Errorf("the rows differ (-want +got):\n%s", d)
+	}
+}
+
 // A later copy waits for a free replication slot, and the job continues meanwhile.
 func TestCopyWaitsForSlot(t *testing.T) {
 	tier.Full(t)
@@ -208,7 +225,7 @@ func TestLogDoesNotWaitForSnapshot(t *testing.T) {
 				m.stop()
 				added := m.query("t", 2, isDeclared)
 				widened.Schema = m.table("u").Schema
-				widened.Position = widened.Source.Capabilities().Capture.Refresh(widened.Position, nil)
+				widened.Position = widened.Source.Capabilities().Capture.Refresh(widened.Position, []string{"id"})
 				other := m.For(t)
 				other.Exec("begin", hold)
 				m.Exec("delete from u where id = 1")
