@@ -163,6 +163,8 @@ var errOverdue = errors.New("the source has stopped answering")
 type Outage struct {
 	Since time.Time
 	Err   error // the latest
+	// OfCopy means that only the copy of a table waits, while the reader follows the change log.
+	OfCopy bool
 }
 
 // RetainedLog measures the log that another system keeps for the job. It is immutable.

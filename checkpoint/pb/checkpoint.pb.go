@@ -9671,8 +9671,9 @@ type Outage struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"` // of the source or sink
 	Sink          bool                   `protobuf:"varint,2,opt,name=sink,proto3" json:"sink,omitempty"`
-	Error         string                 `protobuf:"bytes,3,opt,name=error,proto3" json:"error,omitempty"` // the last one
-	Us            int64                  `protobuf:"varint,4,opt,name=us,proto3" json:"us,omitempty"`      // time since the first failure
+	Error         string                 `protobuf:"bytes,3,opt,name=error,proto3" json:"error,omitempty"`                  // the last one
+	Us            int64                  `protobuf:"varint,4,opt,name=us,proto3" json:"us,omitempty"`                       // time since the first failure
+	OfCopy        bool                   `protobuf:"varint,5,opt,name=of_copy,json=ofCopy,proto3" json:"of_copy,omitempty"` // as in connectors.Outage
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -9733,6 +9734,13 @@ func (x *Outage) GetUs() int64 {
 		return x.Us
 	}
 	return 0
+}
+
+func (x *Outage) GetOfCopy() bool {
+	if x != nil {
+		return x.OfCopy
+	}
+	return false
 }
 
 // SplitLoad describes the backlog of a split. A lag of -1 is unknown.
@@ -11013,12 +11021,13 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\bKeyShare\x12\x12\n" +
 	"\x04hash\x18\x01 \x01(\x06R\x04hash\x12\x12\n" +
 	"\x04text\x18\x02 \x01(\tR\x04text\x12\x14\n" +
-	"\x05share\x18\x03 \x01(\x01R\x05share\"V\n" +
+	"\x05share\x18\x03 \x01(\x01R\x05share\"o\n" +
 	"\x06Outage\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04sink\x18\x02 \x01(\bR\x04sink\x12\x14\n" +
 	"\x05error\x18\x03 \x01(\tR\x05error\x12\x0e\n" +
-	"\x02us\x18\x04 \x01(\x03R\x02us\"\xf2\x01\n" +
+	"\x02us\x18\x04 \x01(\x03R\x02us\x12\x17\n" +
+	"\aof_copy\x18\x05 \x01(\bR\x06ofCopy\"\xf2\x01\n" +
 	"\tSplitLoad\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x12\n" +

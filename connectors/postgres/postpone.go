@@ -37,7 +37,7 @@ func (f *feed) postpone(t *capture, err error) error {
 	}
 	now := wall.Now()
 	if t.postponed.Err == nil {
-		t.postponed.Since = now
+		t.postponed.Outage = connectors.Outage{Since: now, OfCopy: true}
 	}
 	wait := min(max(now.Sub(t.postponed.Since), minPostponement), maxPostponement)
 	t.postponed.Err, t.postponed.until = retry("%v", err), now.Add(wait)

@@ -251,7 +251,7 @@ func (f *feed) beginSnapshot(ctx context.Context, db *pgx.Conn, temporary bool) 
 	warned := make(chan struct{})
 	slow := time.AfterFunc(10*time.Second, func() {
 		f.log.Warn(waiting, "slot", f.slot)
-		f.waiting.Store(&connectors.Outage{Since: wall.Now(), Err: errors.New(waiting)})
+		f.waiting.Store(&connectors.Outage{Since: wall.Now(), Err: errors.New(waiting), OfCopy: true})
 		close(warned)
 	})
 	row, err := queryText(ctx, conn, "CREATE_REPLICATION_SLOT "+name+" LOGICAL pgoutput"+options, 3)

@@ -520,7 +520,7 @@ func (l *loop) handle(ctx context.Context, ev event) error {
 // act carries out the actions that the machine requests.
 func (l *loop) act(ctx context.Context, r Ready) *End {
 	l.confirm(ctx, &r)
-	l.complete(l.m.Synced(), l.m.manifest, l.m.rounds.doneSkipped)
+	l.complete(l.m)
 	for _, x := range r.List {
 		base.SendLatest(l.lists[x.Source], x.Round)
 	}

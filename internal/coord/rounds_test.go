@@ -312,3 +312,15 @@ func TestShortRunEndsIfATransactionDoesNot(t *testing.T) {
 		t.Errorf("the run ends with %+v", r.end)
 	}
 }
+
+func TestRoundWaitsForTheLogOfADelayedCopy(t *testing.T) {
+	c := newClusterRig(t, "a")
+	for _, ofCopy := range []bool{false, true} {
+		for _, w := range c.m.members {
+			w.observed.load = &pb.Load{Outages: []*pb.Outage{{Name: "table", Error: "locked", OfCopy: ofCopy}}}
+		}
+		if isSkipped := len(c.m.sourceOutages(nil)) > 0; isSkipped == ofCopy {
+			t.Errorf("with OfCopy = %t, the source is skipped: %t", ofCopy, isSkipped)
+		}
+	}
+}

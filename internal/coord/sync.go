@@ -32,6 +32,7 @@ type SyncReply struct {
 	// input that was committed before the call, or before the first call with the ticket.
 	Manifest *pb.Manifest
 	Skipped  Outages // if Done: the exceptions, whose input Manifest may lack
+	Delay    string  // if Done: why the copy of a table is waiting; may be empty
 	Waiting  string  // if not Done: what the round waits for, in the user's terms
 	Ticket   string  // if not Done: for the next call
 }
@@ -49,16 +50,16 @@ func (o Outages) First() string {
 
 // completion is the latest round that is done.
 type completion struct {
-	round    uint64
-	manifest *pb.Manifest
-	skipped  Outages
-	next     chan struct{} // closed when a later one replaces it
+	round uint64
+	reply SyncReply
+	next  chan struct{} // closed when a later one replaces it
 }
 
-// complete announces a round that is done, unless it has done so before.
-func (d *Driver) complete(round uint64, manifest *pb.Manifest, skipped Outages) {
-	if last := d.completed.Load(); round > last.round {
-		d.completed.Store(&completion{round, manifest, skipped, make(chan struct{})})
+// complete announces the latest round that is done, unless it has done so before.
+func (d *Driver) complete(m *Machine) {
+	if last := d.completed.Load(); m.Synced() > last.round {
+		reply := SyncReply{Done: true, Manifest: m.manifest, Skipped: m.rounds.doneSkipped, Delay: m.copyDelay()}
+		d.completed.Store(&completion{m.Synced(), reply, make(chan struct{})})
 		close(last.next)
 	}
 }
@@ -92,7 +93,7 @@ func (d *Driver) Sync(ctx context.Context, r SyncRequest) (SyncReply, error) {
 	for err == nil {
 		last := d.completed.Load()
 		if last.round >= round {
-			return SyncReply{Done: true, Manifest: last.manifest, Skipped: last.skipped}, nil
+			return last.reply, nil
 		}
 		select {
 		case <-last.next:
@@ -112,7 +113,7 @@ func (d *Driver) Sync(ctx context.Context, r SyncRequest) (SyncReply, error) {
 	}
 	// The last step of the term may have completed the round.
 	if last := d.completed.Load(); round != 0 && last.round >= round {
-		return SyncReply{Done: true, Manifest: last.manifest, Skipped: last.skipped}, nil
+		return last.reply, nil
 	}
 	if manifest := d.Manifest(); manifest.GetFinishedUs() != 0 {
 		return SyncReply{Done: true, Manifest: manifest}, nil
@@ -142,7 +143,7 @@ func (m *Machine) waitingFor(round uint64, now time.Time) string {
 		return "the job is waiting for its workers"
 	}
 	if round > m.rounds.reached {
-		if why := m.sourceOutages(m.failingListings(now)).First(); why != "" {
+		if why := cmp.Or(m.sourceOutages(m.failingListings(now)).First(), m.copyDelay()); why != "" {
 			return why
 		}
 	}
@@ -200,7 +201,7 @@ func (m *Machine) sourceOutages(unlisted []ListingOutage) Outages {
 	}
 	for _, w := range m.members {
 		for _, o := range w.observed.load.GetOutages() {
-			if w.assigned && !o.Sink {
+			if w.assigned && !o.Sink && !o.OfCopy {
 				add(o.Name, o.Error)
 			}
 		}
@@ -209,6 +210,18 @@ func (m *Machine) sourceOutages(unlisted []ListingOutage) Outages {
 		add(o.Source, o.Error)
 	}
 	return all
+}
+
+// copyDelay says why the copy of some table is waiting, or returns "".
+func (m *Machine) copyDelay() string {
+	for _, w := range m.members {
+		for _, o := range w.observed.load.GetOutages() {
+			if w.assigned && o.OfCopy {
+				return "the copy of a table is delayed: " + o.Error
+			}
+		}
+	}
+	return ""
 }
 
 // unreadSource describes a source that has yet to reach the end of the open round, or returns "".

@@ -36,6 +36,8 @@ type Result struct {
 	Stale map[string]*Error
 	// Outage is set if a source cannot be reached. It is also the entry of its views in Stale.
 	Outage *Error
+	// Delay says why the copy of some table is waiting. It may be empty.
+	Delay string
 }
 
 // Client syncs the jobs of a bucket. It is safe for concurrent use.

@@ -178,13 +178,13 @@ func (j *job) confirm(reply Reply) result {
 		return result{}
 	}
 	if len(reply.Skipped) == 0 {
-		return result{Result: Result{Commit: commit}}
+		return result{Result: Result{Commit: commit, Delay: reply.Delay}}
 	}
 	p, err := checkpoint.PlanOf(commit.Manifest())
 	if err != nil {
 		return result{err: err}
 	}
-	r := Result{Commit: commit, Stale: map[string]*Error{},
+	r := Result{Commit: commit, Delay: reply.Delay, Stale: map[string]*Error{},
 		Outage: &Error{Job: j.name, State: "has not caught up", Detail: reply.Waiting, Cause: ErrUnreachable}}
 	for _, source := range reply.Skipped {
 		for _, name := range viewsAfter(p, p.Node(source)) {

@@ -38,6 +38,7 @@ type Reply struct {
 	Epoch uint64 `json:"epoch,omitempty"`
 	// Skipped names unreachable sources, whose input that checkpoint may lack.
 	Skipped []string `json:"skipped,omitempty"`
+	Delay   string   `json:"delay,omitempty"` // as in Result
 
 	// Waiting says what the job is waiting for. With Done, it describes one of Skipped.
 	Waiting string `json:"waiting,omitempty"`

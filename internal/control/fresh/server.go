@@ -111,6 +111,7 @@ func (s *Server) sync(ctx context.Context, r request) (Reply, error) {
 			if err == nil && reply.Done {
 				done := Completed(reply.Manifest)
 				done.Skipped, done.Waiting = slices.Sorted(maps.Keys(reply.Skipped)), secret.Redact(reply.Skipped.First())
+				done.Delay = secret.Redact(reply.Delay)
 				return done, nil
 			}
 			if err == nil {

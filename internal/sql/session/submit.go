@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/sabot-stream/sabot/arrow/sqlstate"
@@ -132,6 +133,8 @@ type editWaiter struct {
 
 	notified   string        // the last progress that the client has got
 	notifiedAt time.Duration // since the wait began
+
+	delay atomic.Pointer[string] // fresh.Result.Delay of the last sync, as the client may see it
 }
 
 // store appends a request to the job's log. The write outlives ctx by a while, because the statement
@@ -181,6 +184,9 @@ func (w *editWaiter) undo(ctx context.Context) error {
 
 // notify tells the client how far its build is, if a notice is due.
 func (w *editWaiter) notify(progress string, waited time.Duration) {
+	if delay := w.delay.Load(); progress != "" && delay != nil && *delay != "" {
+		progress += "; " + *delay
+	}
 	isDue := waited-w.notifiedAt >= min(max(firstNotice, waited/4), lastNotice)
 	if w.Notify != nil && isDue && progress != "" && progress != w.notified {
 		w.notified, w.notifiedAt = progress, waited
@@ -284,6 +290,7 @@ func (w *editWaiter) hasLostSharedBuild(job storedJob) bool {
 
 // unfinishedBuild implements fresh.Options.Awaits.
 func (w *editWaiter) unfinishedBuild(r fresh.Result) string {
+	w.delay.Store(new(w.visibleCause(w.edit.job, r.Delay)))
 	if job, err := decodeJob(r.Commit); err == nil && w.isSettled(job) { // wait handles the other cases
 		return w.progress(job)
 	}

@@ -104,7 +104,7 @@ func recordOutage(longest map[string]*pb.Outage, s *activeSplit, o *connectors.O
 		return
 	}
 	if us := now.Sub(o.Since).Microseconds(); longest[s.source] == nil || us > longest[s.source].Us {
-		longest[s.source] = &pb.Outage{Name: s.source, Error: secret.Redact(o.Err.Error()), Us: us}
+		longest[s.source] = &pb.Outage{Name: s.source, Error: secret.Redact(o.Err.Error()), Us: us, OfCopy: o.OfCopy}
 	}
 }
 

@@ -259,7 +259,8 @@ func (s *activeSplit) lag() (lag connectors.Lag, ok bool) {
 	if lagger != nil {
 		lag = (*lagger).Lag().At(clock.Real().Now())
 	}
-	if since, err := s.monitor.Longest(); err != nil && (lag.Outage == nil || since.Before(lag.Outage.Since)) {
+	since, err := s.monitor.Longest()
+	if err != nil && (lag.Outage == nil || lag.Outage.OfCopy || since.Before(lag.Outage.Since)) {
 		lag.Outage = &connectors.Outage{Since: since, Err: err}
 	}
 	return lag, lagger != nil

@@ -2,12 +2,14 @@ package mirrors
 
 import (
 	"fmt"
+	"io"
 	"log/slog"
 	"strings"
 	"sync"
 	"testing"
 
 	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/internal/sql/session"
 	"github.com/sabot-stream/sabot/internal/testutil/mysqltest"
 	"github.com/sabot-stream/sabot/internal/testutil/runtest"
 	"github.com/sabot-stream/sabot/internal/testutil/servertest"
@@ -139,19 +141,6 @@ func (r *clientTables) migrateDuringBuild(inOtherSession func(...string)) {
 	}
 }
 
-func (r *clientTables) exhaustSlots() {
-	const free = "select pg_drop_replication_slot(slot_name) from pg_replication_slots where slot_type = 'physical'"
-	defer r.exec(free)
-	r.exec(`select pg_create_physical_replication_slot('filler' || i) from generate_series(
-		(select count(*) + 1 from pg_replication_slots), current_setting('max_replication_slots')::int) i`)
-	r.send(createSumOfW + "a")
-	r.start()
-	r.awaitView("present")
-	r.expectProgress()
-	r.exec(free)
-	r.awaitFresh("k", "3")
-}
-
 func TestTablesOfClientViewsNeverStopTheScript(t *testing.T) {
 	var mysql mysqltest.Shared
 	t.Cleanup(mysql.Stop)
@@ -185,6 +174,32 @@ func TestTablesOfClientViewsNeverStopTheScript(t *testing.T) {
 		})
 		onPostgres("renamed column", (*clientTables).renameColumn)
 		onPostgres("first build", (*clientTables).migrateDuringBuild)
-		onPostgres("no slot", func(r *clientTables, _ func(...string)) { r.exhaustSlots() })
 	}
+}
+
+// The client learns why its build waits, and the other view of the table advances meanwhile.
+func TestBuildWaitsForASlot(t *testing.T) {
+	db := servertest.StartPostgres(t).Database(t)
+	t.Parallel()
+	t.Cleanup(db.DropSlots)
+	r := newClientTables(t, db.Exec, fmt.Sprintf("connector = 'postgres', url = '%s', create = true", db.URL), false)
+	r.start()
+	r.await(func() string {
+		return strings.Join(db.Rows("select slot_name from pg_replication_slots where temporary"), " ")
+	})
+	db.Exec(`select pg_create_physical_replication_slot('filler' || i)
+		from generate_series(2, current_setting('max_replication_slots')::int) i`)
+	sessions := session.Open(session.Options{Bucket: r.Bucket})
+	defer sessions.Close()
+	client := sessions.ClientSession()
+	client.Notify = func(message string) {
+		if strings.Contains(message, "needs a free replication slot") {
+			r.expectProgress()
+			db.Exec("select pg_drop_replication_slot(slot_name) from pg_replication_slots where slot_type = 'physical'")
+		}
+	}
+	if err := client.Run(r.Ctx, "client", createSumOfW+"a", session.CSV(io.Discard)); err != nil {
+		t.Fatal(err)
+	}
+	r.awaitFresh("k", "3")
 }
