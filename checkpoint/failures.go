@@ -188,7 +188,8 @@ func commitChanges(o *pb.OperatorCounts, checkpoint uint64) {
 // of the checkpoint.
 func releaseFailures(manifest *pb.Manifest) {
 	for _, o := range manifest.Operators {
-		if len(o.Failures.GetCurrent()) == 0 {
+		// Counts without failures may be shared with the committed manifest, so they must not be written.
+		if o.Failures != nil && len(o.Failures.Current) == 0 {
 			o.Failures = nil
 		}
 	}
