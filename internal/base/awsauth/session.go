@@ -127,7 +127,7 @@ func (s *Session) Retrieve(ctx context.Context) (aws.Credentials, error) {
 		c = r.Val.(*cached)
 		return c.credentials, c.err
 	case <-ctx.Done():
-		return aws.Credentials{}, ctx.Err()
+		return aws.Credentials{}, fmt.Errorf("wait for AWS credentials: %w", ctx.Err())
 	}
 }
 
