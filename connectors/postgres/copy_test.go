@@ -103,6 +103,26 @@ func TestLockedTableIsPostponed(t *testing.T) {
 	m.expect()
 }
 
+// A reader that does not follow the log answers no probes, so rounds must not wait for it.
+func TestAllTablesArePostponed(t *testing.T) {
+	t.Parallel()
+	m := newMirrorRig(t, server.Get(t), users)
+	vacuum := m.For(t)
+	vacuum.Exec("begin; lock table users, other in share update exclusive mode")
+	var outage *connectors.Outage
+	m.until("an outage", func() bool {
+		if reader, ok := m.reader.(connectors.Lagger); ok {
+			outage = reader.Lag().Outage
+		}
+		return outage != nil
+	})
+	if outage.OfCopy {
+		t.Errorf("the outage concerns only a copy: %v", outage.Err)
+	}
+	vacuum.Exec("commit")
+	m.expect()
+}
+
 // The position describes a column that the job has given up, and the refresh reads its namesake.
 func TestRefreshOfAReplacedColumn(t *testing.T) {
 	t.Parallel()

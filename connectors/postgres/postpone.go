@@ -37,7 +37,7 @@ func (f *feed) postpone(t *capture, err error) error {
 	}
 	now := wall.Now()
 	if t.postponed.Err == nil {
-		t.postponed.Outage = connectors.Outage{Since: now, OfCopy: true}
+		t.postponed.Since = now
 	}
 	wait := min(max(now.Sub(t.postponed.Since), minPostponement), maxPostponement)
 	t.postponed.Err, t.postponed.until = retry("%v", err), now.Add(wait)
@@ -94,6 +94,7 @@ func (f *feed) followUntilDue(ctx context.Context) error {
 	var next *postponement
 	var outage *connectors.Outage
 	var waiting []*capture
+	followsLog := len(f.publications(true)) > 0
 	for _, t := range f.tables {
 		if !t.at.Copying {
 			continue
@@ -105,6 +106,7 @@ func (f *feed) followUntilDue(ctx context.Context) error {
 		// A long wait counts as an outage, so that a run with --until-idle ends.
 		if t.postponed.Err != nil && wall.Now().Sub(t.postponed.Since) >= lockTimeout {
 			outage = new(t.postponed.Outage)
+			outage.OfCopy = followsLog // Otherwise no probe is answered, so rounds must skip the tables.
 		}
 	}
 	f.waiting.Store(outage)
@@ -112,7 +114,7 @@ func (f *feed) followUntilDue(ctx context.Context) error {
 		return f.follow(ctx, nil, nil)
 	}
 	var err error
-	if len(f.publications(true)) == 0 { // no table depends on the log
+	if !followsLog { // no table depends on the log
 		err = wall.Sleep(ctx, next.until.Sub(wall.Now()))
 	} else {
 		isDue := func(t *capture) bool { return t.isDue(true) }

@@ -76,7 +76,7 @@ func (f *feed) beginAtSnapshot(ctx context.Context, db *pgx.Conn, slot slotState
 		f.lsn = slot.confirmed // without a copy, a slot created by the user marks the start
 		return nil
 	}
-	if f.lsn, err = f.beginSnapshot(ctx, db, slot.exists); err != nil || !slot.exists {
+	if f.lsn, err = f.beginSnapshot(ctx, db, slot.exists, false); err != nil || !slot.exists {
 		return err
 	}
 	return f.takeOverSlot(ctx, f.lsn)
@@ -117,7 +117,7 @@ func (f *feed) followToSnapshot(ctx context.Context, db *pgx.Conn, turn *copyTur
 	attempt, cancel := context.WithCancel(ctx)
 	go func() {
 		defer close(p.done)
-		p.at, p.err = f.beginSnapshot(attempt, db, true)
+		p.at, p.err = f.beginSnapshot(attempt, db, true, true)
 	}()
 	defer func() {
 		cancel()
@@ -229,8 +229,8 @@ func (f *feed) prepare(ctx context.Context) (slotState, error) {
 
 // beginSnapshot opens a transaction on db that sees exactly the transactions that commit before the
 // returned LSN. Only the creation of a slot provides such a snapshot, so a temporary slot is used
-// if the job has its own.
-func (f *feed) beginSnapshot(ctx context.Context, db *pgx.Conn, temporary bool) (at lsn, err error) {
+// if the job has its own. followsLog says whether the feed reads the log meanwhile.
+func (f *feed) beginSnapshot(ctx context.Context, db *pgx.Conn, temporary, followsLog bool) (at lsn, err error) {
 	conn, err := f.replication(ctx)
 	if err != nil {
 		return 0, err
@@ -251,7 +251,7 @@ func (f *feed) beginSnapshot(ctx context.Context, db *pgx.Conn, temporary bool) 
 	warned := make(chan struct{})
 	slow := time.AfterFunc(10*time.Second, func() {
 		f.log.Warn(waiting, "slot", f.slot)
-		f.waiting.Store(&connectors.Outage{Since: wall.Now(), Err: errors.New(waiting), OfCopy: true})
+		f.waiting.Store(&connectors.Outage{Since: wall.Now(), Err: errors.New(waiting), OfCopy: followsLog})
 		close(warned)
 	})
 	row, err := queryText(ctx, conn, "CREATE_REPLICATION_SLOT "+name+" LOGICAL pgoutput"+options, 3)
