@@ -47,7 +47,7 @@ func (r *clientTables) start() {
 
 func (r *clientTables) awaitFresh(view, want string) {
 	r.T.Helper()
-	r.await(func() string { return strings.TrimPrefix(r.ask("set max_staleness = 0; table meters."+view), want) }, r.job)
+	r.await(func() string { return mismatch(r.ask("set max_staleness = 0; table meters."+view), want) }, r.job)
 }
 
 // expectProgress checks that the script's view follows its table.

@@ -3,7 +3,6 @@ package mirrors
 import (
 	"fmt"
 	"io"
-	"strings"
 	"testing"
 
 	"github.com/sabot-stream/sabot/internal/sql/session"
@@ -32,7 +31,7 @@ func migrateUnderClientViews(r *mirrorRig, exec func(...string), retype, newKey 
 	r.more = "set client_views = true; create materialized view script as select sum(z) from shared;"
 	r.run()
 	job := r.background(run.Run)
-	r.await(func() string { return strings.TrimPrefix(r.ask("set max_staleness = 0; table meters.script"), "11") }, job)
+	r.await(func() string { return mismatch(r.ask("set max_staleness = 0; table meters.script"), "11") }, job)
 	expect := func(query, want string) {
 		r.T.Helper()
 		r.expect("set max_staleness = 0; set search_path = meters;"+query, want)
@@ -66,7 +65,7 @@ func migrateUnderClientViews(r *mirrorRig, exec func(...string), retype, newKey 
 	exec("alter table shared rename column c to d", "alter table own rename column b to e")
 	r.more += "create materialized view added as select min(z) from shared;"
 	job = r.background(run.Run)
-	r.await(func() string { return strings.TrimPrefix(r.ask("set max_staleness = 0; table meters.added"), "6") }, job)
+	r.await(func() string { return mismatch(r.ask("set max_staleness = 0; table meters.added"), "6") }, job)
 	r.expectError("refresh materialized view meters.a_shared", "view meters.a_shared has failed")
 	expect("table a_own", "30")
 	expect("table script", "12")
@@ -130,7 +129,7 @@ func TestAFreshReadDoesNotWaitForAnotherViewsDatabase(t *testing.T) {
 	r.run()
 	job := r.background(run.Run)
 	const fresh = "set max_staleness = 0; set search_path = meters; "
-	r.await(func() string { return strings.TrimPrefix(r.ask(fresh+"table c"), "11") }, job)
+	r.await(func() string { return mismatch(r.ask(fresh+"table c"), "11") }, job)
 
 	server.Stop()
 	near.Exec("insert into near values (2)")
@@ -148,4 +147,12 @@ func TestAFreshReadDoesNotWaitForAnotherViewsDatabase(t *testing.T) {
 		t.Errorf("after the outage, got %s, want 13", got)
 	}
 	job.Kill()
+}
+
+// mismatch describes an unexpected answer for mirrorRig.await, or returns "".
+func mismatch(got, want string) string {
+	if got == want {
+		return ""
+	}
+	return fmt.Sprintf("got %q, want %q", got, want)
 }

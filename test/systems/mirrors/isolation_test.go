@@ -235,7 +235,7 @@ func TestReplacedRowsStayUntilTheSnapshotBegins(t *testing.T) {
 	for i := 1; i <= 3; i++ {
 		db.Exec("delete from z", fmt.Sprintf("insert into z values (%d)", i))
 		r.await(func() string {
-			return strings.TrimPrefix(r.ask("set max_staleness = 0; table meters.of_z"), fmt.Sprint(i))
+			return mismatch(r.ask("set max_staleness = 0; table meters.of_z"), fmt.Sprint(i))
 		}, p)
 	}
 	if slices.ContainsFunc(r.Manifest().Operators, func(c *pb.OperatorCounts) bool { return c.RowsOut > rows }) {

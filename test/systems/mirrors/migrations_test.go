@@ -105,7 +105,7 @@ func TestCopyHoldsOnlyItsReaders(t *testing.T) {
 	r.setViews(append(views, "ay as select max(y) from a")...)
 	job := r.background(run.Run)
 	const fresh = "set max_staleness = 0; set search_path = meters; "
-	r.await(func() string { return strings.TrimPrefix(r.ask(fresh+"table ax"), "2") }, job)
+	r.await(func() string { return mismatch(r.ask(fresh+"table ax"), "2") }, job)
 	db.Exec("update a set x = 5")
 	r.expect(fresh+"table ax", "5")
 	r.expect("select * from meters.bx, meters.cx", "2,2")

@@ -207,7 +207,7 @@ func TestMirrorGainsAndLosesItsDestination(t *testing.T) {
 	}
 	r.Job = onDemand
 	processes := []*runtest.Process{r.Coordinator(), r.Worker("a"), r.Worker("b")}
-	differs := func() string { return strings.TrimPrefix(r.ask("table meters.n")+r.ask("table meters.a"), "11") }
+	differs := func() string { return mismatch(r.ask("table meters.n")+r.ask("table meters.a"), "11") }
 	r.await(differs, processes...)
 	for _, p := range processes {
 		p.Kill()

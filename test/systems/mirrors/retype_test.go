@@ -111,7 +111,7 @@ func (r *retyped) whileRunning(inOtherSession func(...string)) {
 	job := r.background(run.Run)
 	const fresh = "set max_staleness = 0; set search_path = meters; "
 	r.exec("update a set y = 4")
-	r.await(func() string { return strings.TrimPrefix(r.ask(fresh+"table other"), "4") }, job)
+	r.await(func() string { return mismatch(r.ask(fresh+"table other"), "4") }, job)
 	r.expect("table meters.v", "2")
 	inOtherSession("commit")
 	r.expect(fresh+"select * from v, joined", "12,12,4")
