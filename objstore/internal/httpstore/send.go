@@ -3,6 +3,7 @@ package httpstore
 import (
 	"context"
 	"errors"
+	"fmt"
 	"math/rand/v2"
 	"time"
 
@@ -32,14 +33,16 @@ type request struct {
 // send repeats a request until it gets a final response, or has used up its attempts.
 func send[T any](ctx context.Context, b *Bucket, r request, do func(context.Context) (T, error)) (T, error) {
 	failures, refusals := 0, 0
+	var failed error // of the last attempt that ran to its end
 	for pause := minPause; ; pause = min(2*pause, maxPause) {
 		if err := b.pacer.wait(ctx, r.written); err != nil {
-			return *new(T), err
+			return *new(T), b.interrupted(err, failed)
 		}
 		result, err := race(ctx, b, r, do)
 		if b.isFinal(err) || ctx.Err() != nil {
-			return result, err
+			return result, b.interrupted(err, failed)
 		}
+		failed = err
 		if isThrottling(b.driver.Classify(err).Status) {
 			refusals++
 		} else {
@@ -50,9 +53,18 @@ func send[T any](ctx context.Context, b *Bucket, r request, do func(context.Cont
 		}
 		// The jitter keeps requests that were refused together from returning together.
 		if err := clock.Real().Sleep(ctx, pause/2+rand.N(pause)); err != nil {
-			return result, err
+			return result, b.interrupted(err, failed)
 		}
 	}
+}
+
+// interrupted adds the failure of an earlier attempt, if any, to the error of an expired context.
+// That error alone would not tell the user what to repair. Other errors are returned unchanged.
+func (b *Bucket) interrupted(err, failed error) error {
+	if failed == nil || !errors.Is(err, context.DeadlineExceeded) {
+		return err
+	}
+	return fmt.Errorf("%w; an earlier attempt failed: %v", err, b.brief(failed))
 }
 
 // race makes an attempt, and hedges it if it is slow. It returns the first final response.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -279,5 +280,25 @@ func TestAFailedUploadIsRepeatedInOneRequest(t *testing.T) {
 	b := New(Config{Driver: driver, Transport: &store.transport})
 	if err := b.Put(t.Context(), "k", make([]byte, minPartedBytes)); err != nil || !driver.aborted || store.requests != 1 {
 		t.Errorf("got %v after %d whole writes; aborted: %v", err, store.requests, driver.aborted)
+	}
+}
+
+func TestDeadlineNamesTheEarlierFailure(t *testing.T) {
+	// The first deadline expires in the pause, and the second one during the next attempt.
+	for _, deadline := range []time.Duration{usual + time.Millisecond, 4 * usual} {
+		synctest.Test(t, func(t *testing.T) {
+			b, _ := newScripted(func(n int) (time.Duration, int) {
+				if n == 1 {
+					return usual, http.StatusServiceUnavailable
+				}
+				return time.Hour, 0
+			})
+			ctx, cancel := context.WithTimeout(t.Context(), deadline)
+			defer cancel()
+			err := get(ctx, b)
+			if !errors.Is(err, context.DeadlineExceeded) || !strings.Contains(err.Error(), "status 503") {
+				t.Errorf("after %v: got %v, want the deadline and the status", deadline, err)
+			}
+		})
 	}
 }
