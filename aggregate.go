@@ -30,14 +30,14 @@ func (k *Keyed) Aggregate(name string, aggs ...Agg) *Stream { return k.aggregate
 // input is a changelog, a key is retracted with its last row. Otherwise the output is append-only.
 // The name identifies the operator's state.
 func (k *Keyed) Distinct(name string) *Stream {
-	out, n := k.stream.then(plan.KindAggregate, name, nil)
+	out, n := k.input().then(plan.KindAggregate, name, nil)
 	out.job().requireName(n, "Distinct")
 	n.Aggregate = &plan.AggregateSpec{}
 	return out
 }
 
 func (k *Keyed) aggregate(name string, aggs []Agg, global bool) *Stream {
-	out, n := k.stream.then(plan.KindAggregate, name, nil)
+	out, n := k.input().then(plan.KindAggregate, name, nil)
 	list := out.job().aggregates(n, name, aggs)
 	n.Aggregate = &plan.AggregateSpec{Aggs: list.Calls, Global: global}
 	return out.results(list)

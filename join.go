@@ -65,13 +65,14 @@ func (k *Keyed) AntiJoin(name string, other *Keyed, opts ...JoinOption) *Stream 
 type JoinOption func(*Job, *plan.Node)
 
 func (k *Keyed) join(how plan.JoinKind, name string, other *Keyed, opts []JoinOption) *Stream {
-	j := k.stream.job()
+	left := k.input()
+	j := left.job()
 	var right *Stream
 	if other != nil {
-		right = other.stream
+		right = other.input()
 	}
-	out, n := j.add(plan.KindJoin, name, nil, k.stream, right)
-	n.Join = &plan.JoinSpec{How: how, Names: [2]string{j.nameOf(k.stream), j.nameOf(right)}}
+	out, n := j.add(plan.KindJoin, name, nil, left, right)
+	n.Join = &plan.JoinSpec{How: how, Names: [2]string{j.nameOf(left), j.nameOf(right)}}
 	j.requireName(n, "a join")
 	for _, o := range opts {
 		o(j, n)

@@ -112,7 +112,7 @@ func (f Frame) Changelog() Frame {
 //
 // A sum that overflows is null.
 func (k *Keyed) Over(name string, f Frame, aggs ...Agg) *Stream {
-	out, n := k.stream.then(plan.KindOver, name, nil)
+	out, n := k.input().then(plan.KindOver, name, nil)
 	list := out.job().aggregates(n, name, aggs)
 	f.spec.Aggs, f.spec.Lookahead = list.Calls, out.job().nonNegative(n, "Lookahead", f.spec.Lookahead)
 	if f.empty { // in the plan, 0 means unbounded

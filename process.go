@@ -60,7 +60,7 @@ func InTimeOrder() ProcessOption { return func(s *plan.ProcessSpec) { s.InTimeOr
 // Lanes run concurrently. Variables declared inside setup belong to one lane and need no lock, but
 // are not checkpointed. Variables declared outside setup are shared.
 func Process[K, In, Out any](k *Keyed, name string, setup func(*Proc[K, In, Out]), opts ...ProcessOption) *Stream {
-	out, n := k.stream.then(plan.KindProcess, name, processFunc[K, In, Out]{setup})
+	out, n := k.input().then(plan.KindProcess, name, processFunc[K, In, Out]{setup})
 	n.Process = &plan.ProcessSpec{}
 	for _, o := range opts {
 		o(n.Process)

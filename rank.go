@@ -62,7 +62,7 @@ func DenseTies() TopOption { return topOption(func(s *plan.TopSpec) { s.Ties, s.
 //
 //	hourly.KeyBy("category", "window_end").Top("best", 3, sabot.Desc("amount"))
 func (k *Keyed) Top(name string, n int, options ...TopOption) *Stream {
-	out, node := k.stream.then(plan.KindTop, name, nil)
+	out, node := k.input().then(plan.KindTop, name, nil)
 	node.Top = &plan.TopSpec{N: n}
 	for _, o := range options {
 		o.top(node.Top)
@@ -85,7 +85,7 @@ func (k *Keyed) Top(name string, n int, options ...TopOption) *Stream {
 // If within is positive, a key expires that long after its emitted row, and its next row is emitted
 // again. Without event time, the first row to arrive wins, and within must be 0.
 func (k *Keyed) KeepFirst(name string, within time.Duration) *Stream {
-	out, node := k.stream.then(plan.KindTop, name, nil)
+	out, node := k.input().then(plan.KindTop, name, nil)
 	node.Top = &plan.TopSpec{N: 1, Within: out.job().nonNegative(node, "the time limit", within)}
 	out.job().requireName(node, "KeepFirst")
 	return out
@@ -100,7 +100,7 @@ func (k *Keyed) KeepFirst(name string, within time.Duration) *Stream {
 // If within is positive, a row that follows the previous row by more than within does not replace
 // it: both stay in the result.
 func (k *Keyed) KeepLast(name string, within time.Duration) *Stream {
-	out, node := k.stream.then(plan.KindTop, name, nil)
+	out, node := k.input().then(plan.KindTop, name, nil)
 	node.Top = &plan.TopSpec{N: 1, Latest: true, Within: out.job().nonNegative(node, "the time limit", within)}
 	out.job().requireName(node, "KeepLast")
 	return out

@@ -121,8 +121,24 @@ func (s *Stream) Immediate(name string, sink connectors.ImmediateSink) {
 }
 
 // Keyed is a stream partitioned by key: all rows of a key reach the same lane of the next
-// operator.
-type Keyed struct{ stream *Stream }
+// operator. Several operators may read it, and a bad value in a source's record affects only those
+// that use the value.
+type Keyed struct {
+	stream *Stream
+	isRead bool
+	// repeat partitions the same rows again. It is nil if all consumers can share stream.
+	repeat func() *Stream
+}
+
+// input returns the rows for a new consumer. A source can withhold a record from some consumers only
+// up to the first shuffle (see planner.Branch), so each consumer gets its own copy of that shuffle.
+func (k *Keyed) input() *Stream {
+	if k.isRead && k.repeat != nil {
+		return k.repeat()
+	}
+	k.isRead = true
+	return k.stream
+}
 
 // KeyBy hash-partitions the stream by the given columns. In keys, null equals null, NaN equals NaN,
 // and -0 equals +0. If equal values can be written differently, the key of a result has a canonical
@@ -140,7 +156,25 @@ func (s *Stream) KeyBy(columns ...string) *Keyed {
 	if len(columns) == 0 {
 		s.job().problem(n.At, "KeyBy has no columns")
 	}
-	return &Keyed{out}
+	keyed := &Keyed{stream: out}
+	if !s.isShuffled() {
+		keyed.repeat = func() *Stream {
+			out, copied := s.then(plan.KindKeyBy, "", nil)
+			copied.Key = slices.Clone(n.Key)
+			copied.At = n.At
+			return out
+		}
+	}
+	return keyed
+}
+
+// isShuffled reports whether the rows have passed a KeyBy.
+func (s *Stream) isShuffled() bool {
+	n := s.node()
+	for n.Kind != plan.KindKeyBy && len(n.Inputs) > 0 {
+		n = s.job().outline().FirstInput(n)
+	}
+	return n.Kind == plan.KindKeyBy
 }
 
 // columns returns the names of the key.
@@ -153,17 +187,21 @@ func (k *Keyed) columns() []string {
 }
 
 // Stream returns the rows without a key. They stay in their lanes.
-func (k *Keyed) Stream() *Stream { return k.stream }
+func (k *Keyed) Stream() *Stream { return k.input() }
 
 // Union merges keyed streams with the same columns and key, however they were partitioned before.
 func (k *Keyed) Union(others ...*Keyed) *Keyed {
-	streams := make([]*Stream, len(others))
-	for i, o := range others {
-		if o != nil {
-			streams[i] = o.stream
+	others = slices.Clone(others)
+	unite := func() *Stream {
+		streams := make([]*Stream, len(others))
+		for i, o := range others {
+			if o != nil {
+				streams[i] = o.input()
+			}
 		}
+		return k.input().Union(streams...)
 	}
-	return &Keyed{k.stream.Union(streams...)}
+	return &Keyed{stream: unite(), repeat: unite}
 }
 
 // Late returns the side output of late rows of the operator that produces s: rows that missed all
@@ -273,7 +311,7 @@ func (k *Keyed) During(name, from, until string) *Stream {
 	begun, unfinished := Col(from).Le(Col(stamp)), Col(stamp).Lt(Col(until))
 	spec := plan.DuringSpec{Stamp: stamp, Watches: []plan.Watch{{Value: begun}, {Value: unfinished}}}
 	spec.Where = new(plan.Coalesce(begun, true).And(plan.Coalesce(unfinished, true)))
-	rows := k.stream.Add(plan.Cast(nil, types.TimestampTZ).As(stamp))
+	rows := k.input().Add(plan.Cast(nil, types.TimestampTZ).As(stamp))
 	out, n := rows.KeyBy(k.columns()...).stream.then(plan.KindDuring, name, nil)
 	n.During = &spec
 	out.job().requireName(n, "During")

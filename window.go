@@ -158,7 +158,7 @@ func (w *Windowed) Aggregate(name string, aggs ...Agg) *Aggregated {
 	if w.global != nil {
 		return w.aggregateGlobal(name, aggs)
 	}
-	out, n := w.keyed.stream.then(w.w.spec.NodeKind(), name, nil)
+	out, n := w.keyed.input().then(w.w.spec.NodeKind(), name, nil)
 	j, spec := out.job(), w.w.spec
 	spec.Lateness = j.nonNegative(n, "Lateness", spec.Lateness)
 	if why := w.w.check(); why != "" {

@@ -64,7 +64,7 @@ func TestAddDerivesTheTypeOfEachNode(t *testing.T) {
 // The nested field that one consumer of a KeyBy sorts by must not appear in the rows of the other.
 func TestTemporaryColumnsReachOnlyTheirOperator(t *testing.T) {
 	j := sabot.NewJob("j")
-	keyed := j.Source("rows", place("here")).KeyBy("id")
+	keyed := j.Source("rows", place("here")).KeyBy("id").Stream().KeyBy("id") // The first KeyBy is never shared.
 	keyed.Top("best", 1, sabot.Desc("stats.score")).View("best")
 	keyed.Stream().Sink("all", destination("there"))
 	p, err := j.Plan()

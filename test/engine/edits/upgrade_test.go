@@ -117,6 +117,7 @@ func TestDividedStage(t *testing.T) {
 	r := newChangeRig(t, all)
 	build := func(divided bool) *sabot.Job {
 		return r.job(func(rows *sabot.Stream) {
+			rows = rows.KeyBy("v").Stream() // The first shuffle is never shared.
 			first := rows.KeyBy("key")
 			second := first
 			if divided {
@@ -129,9 +130,10 @@ func TestDividedStage(t *testing.T) {
 		})
 	}
 	r.until(200, build(false))
+	before := len(r.manifest().Stages)
 	r.until(400, build(true))
-	if n := len(r.manifest().Stages); n != 2 {
-		t.Fatalf("%d stages, want 2", n)
+	if n := len(r.manifest().Stages); n != before+1 {
+		t.Fatalf("%d stages, want %d", n, before+1)
 	}
 	r.until(600, build(false))
 	r.end(build(true))

@@ -135,12 +135,23 @@ func TestBadValueBehindASharedUnnestAndLookup(t *testing.T) {
 	w.WantView("zips", 1, 1, "SW1A")
 }
 
-func TestSeparateKeyedStreamsShareNoBadValues(t *testing.T) {
-	w, source := newParcels(t)
-	runViews(w, source, func(s *sabot.Stream) {
-		s.KeyBy("id").Aggregate("counts", sabot.Count()).View("ids")
-		s.KeyBy("id").Aggregate("sums", sabot.Sum("zip")).View("zips")
-	})
-	w.WantView("ids", 2, 0, "")
-	w.WantView("zips", 1, 1, "SW1A")
+func TestConsumersOfAKeyedStreamShareNoBadValues(t *testing.T) {
+	for name, keyBy := range map[string]func(*sabot.Stream) *sabot.Keyed{
+		"one stream": func(s *sabot.Stream) *sabot.Keyed { return s.KeyBy("id") },
+		"a union": func(s *sabot.Stream) *sabot.Keyed {
+			id := sabot.Col("id")
+			return s.Filter(id.Le(1)).KeyBy("id").Union(s.Filter(id.Gt(1)).KeyBy("id"))
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w, source := newParcels(t)
+			runViews(w, source, func(s *sabot.Stream) {
+				keyed := keyBy(s)
+				keyed.Aggregate("counts", sabot.Count()).View("ids")
+				keyed.Aggregate("sums", sabot.Sum("zip")).View("zips")
+			})
+			w.WantView("ids", 2, 0, "")
+			w.WantView("zips", 1, 1, "SW1A")
+		})
+	}
 }
