@@ -3,6 +3,7 @@ package jobs_test
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"testing/synctest"
 
@@ -98,7 +99,10 @@ func TestFetchAtWatermarks(t *testing.T) {
 				write(0, j.random.Perm(keys))
 				j.load()
 				write(1, j.random.Perm(keys)[:updates])
-				j.want("small cache", j.invokeCold(smallCache, nil), 1.1, 60)
+				// Each input makes one pass over the state. Those of the self-join share a pass only if
+				// the first has all its rows by the time that the watermark of the second arrives.
+				inputs := float64(strings.Count(c.view, "events"))
+				j.want("small cache", j.invokeCold(smallCache, nil), 1.1*inputs, 60)
 				j.write("events", 1, func(int) string { return event(0, "09 00:00:00") })
 				j.load()
 				j.wantResult("select sum(n)::int from shop.v", fmt.Sprintf("sum\n%d\n", keys+updates+2))
