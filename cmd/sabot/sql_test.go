@@ -23,3 +23,10 @@ func TestRunRefusesAnUnprotectedServer(t *testing.T) {
 	says(t, 2, []string{"run", "job.sql", "--sql=:0", "--password-file=users"}, "needs --password-file, and TLS")
 	says(t, 2, []string{"run", "job.sql", "--tls-cert=self-signed"}, "no effect without --sql")
 }
+
+func TestRemedyForTheServersTimeout(t *testing.T) {
+	t.Chdir(t.TempDir())
+	const query = "select count(*) from generate_series(1, 54321)"
+	says(t, 1, []string{"sql", "--timeout=1ns", "-c", query}, "use sabot sql with a longer --timeout")
+	says(t, 0, []string{"sql", "--timeout=1h", "--csv", "-c", query}, "count\n54321")
+}

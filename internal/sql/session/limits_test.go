@@ -8,6 +8,7 @@ import (
 	"runtime"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -135,6 +136,23 @@ func TestUpdateOfViewHasTimeout(t *testing.T) {
 	db.opt.Timeout = 50 * time.Millisecond
 	if err := s.Run(t.Context(), "test", "flush", CSV(io.Discard)); stateOf(err) != sqlstate.QueryCanceled {
 		t.Errorf("the error is %v", err)
+	}
+}
+
+func TestTimeoutNamesTheLimitThatApplied(t *testing.T) {
+	for setting, want := range map[string]string{"300s": "--timeout", "1s": "at its timeout of 1s"} {
+		synctest.Test(t, func(t *testing.T) {
+			db := Open(Options{Timeout: time.Minute})
+			s := db.Session()
+			sortedLines(t, s, "set statement_timeout = '"+setting+"'")
+			if err := db.lock(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+			err := s.Run(t.Context(), "test", "select 1", CSV(io.Discard))
+			if stateOf(err) != sqlstate.QueryCanceled || !strings.Contains(err.Error(), want) {
+				t.Errorf("with %s, the error is %v, want %q", setting, err, want)
+			}
+		})
 	}
 }
 

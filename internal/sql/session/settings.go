@@ -38,14 +38,17 @@ func setOrShow(values *Settings, st Statement, out Output) (tag string, err erro
 	return "SHOW", writeStrings(out, []string{name}, [][]string{{value}})
 }
 
-// withTimeout applies the shorter of two limits, of which 0 is none.
-func withTimeout(ctx context.Context, limit, other time.Duration) (context.Context, context.CancelFunc) {
-	if limit == 0 || (other > 0 && other < limit) {
-		limit = other
+// withTimeout applies the shorter of the server's limit and the session's statement_timeout. A limit
+// of 0 is none.
+func withTimeout(ctx context.Context, server, session time.Duration) (context.Context, context.CancelFunc) {
+	switch {
+	case session > 0 && (server == 0 || session <= server):
+		return context.WithTimeoutCause(ctx, session,
+			problem(sqlstate.QueryCanceled, "the statement was canceled at its timeout of %v", session))
+	case server > 0:
+		return context.WithTimeoutCause(ctx, server, problem(sqlstate.QueryCanceled,
+			"the statement was canceled at the server's timeout of %v, which statement_timeout cannot raise: "+
+				"use sabot sql with a longer --timeout", server))
 	}
-	if limit == 0 {
-		return ctx, func() {}
-	}
-	return context.WithTimeoutCause(ctx, limit,
-		problem(sqlstate.QueryCanceled, "the statement was canceled at its timeout of %v", limit))
+	return ctx, func() {}
 }
