@@ -63,13 +63,32 @@ func (a *analysis) edit(old *pb.Manifest, isWrittenAsBefore bool) error {
 		return err
 	}
 	check := Action{Kind: CheckChangedSinks, Changed: d.ChangedSinks}
-	check.Notices = []string{fmt.Sprintf("Resuming job %q from checkpoint %d with a changed graph: %s read so far.",
-		a.Plan.Job, old.Epoch, plural(checkpoint.RowsRead(old), "row"))}
+	check.Notices = []string{a.headline(d, old)}
 	for _, text := range changes(d, edit.Kept, edit.Changed, edit.New, edit.Removed, edit.Dropped) {
 		check.Notices = append(check.Notices, "  "+text)
 	}
 	a.Actions = append(a.Actions, check)
 	return nil
+}
+
+// headline announces an edit. The user of a running job sees no restart when a client adds a view.
+func (a *analysis) headline(d edit.Decision, old *pb.Manifest) string {
+	isClients := a.Plan.Script.ClientViews()
+	var built []string
+	for _, item := range d.Items {
+		isBuilt := item.Outcome == edit.New || item.Outcome == edit.Changed
+		if isBuilt && item.Kind == "view" && item.Part == "" && isClients[item.Name] {
+			built = append(built, item.Name)
+		}
+	}
+	switch {
+	case !d.Builds || built == nil:
+		return fmt.Sprintf("Resuming job %q from checkpoint %d with a changed graph: %s read so far.",
+			a.Plan.Job, old.Epoch, plural(checkpoint.RowsRead(old), "row"))
+	case len(built) == 1:
+		return fmt.Sprintf("Building view %q of job %q.", built[0], a.Plan.Job)
+	}
+	return fmt.Sprintf("Building %d views of job %q.", len(built), a.Plan.Job)
 }
 
 // adopt makes the rest of the start work on a merged plan, and on the input of that plan.
