@@ -97,6 +97,7 @@ func (o *Options) process(job *sabot.Job) node.Process {
 			HTTPToken:    o.HTTPToken,
 			HTTPS:        o.https,
 			ControlToken: o.tokenFile,
+			IssuesToken:  o.issuesToken,
 			Pprof:        o.Pprof,
 			Query:        o.Query,
 			Traces:       o.Traces,

@@ -105,6 +105,7 @@ func (c runCmd) runWithServer(ctx context.Context, k *kong.Context) error {
 	} else if err != nil {
 		return err
 	}
+	line.LocalPage = !server.HasUsers()
 	buildAndServe := func(f jobs.Flags) *sabot.Job {
 		job := f.Build()
 		if name := cmp.Or(c.Engine.As, job.Name()); name != "" { // a job without a name is about to be refused

@@ -59,10 +59,12 @@ type Telemetry struct {
 	HTTPS     *tls.Config // see telemetry.Endpoints.TLS
 	// ControlToken is the file with the token that enables actions in the web UI; empty: $SABOT_TOKEN.
 	ControlToken string
-	Pprof        bool
-	Query        view.QueryFunc
-	Traces       string
-	NewTracer    func(ctx context.Context, address, job string) (Tracer, error)
+	// IssuesToken generates that token if there is none, and prints it in the page's address.
+	IssuesToken bool
+	Pprof       bool
+	Query       view.QueryFunc
+	Traces      string
+	NewTracer   func(ctx context.Context, address, job string) (Tracer, error)
 }
 
 // Tracer has the contract of run.Tracer.

@@ -61,6 +61,10 @@ func (o *observer) serve(ctx context.Context, p Process, bucket objstore.Bucket,
 	if err != nil {
 		return err
 	}
+	var issued string
+	if p.Telemetry.IssuesToken && !controlToken.Set() {
+		controlToken, issued = secret.Generate()
+	}
 	o.metrics = telemetry.New(p.Job.Name, p.Clock, a.state, a.ready)
 	o.request = o.metrics.Observe
 	page := web.New(web.Options{
@@ -91,7 +95,11 @@ func (o *observer) serve(ctx context.Context, p Process, bucket objstore.Bucket,
 	if e.TLS != nil {
 		scheme = "https"
 	}
-	p.Notice(fmt.Sprintf("The job's page is at %s://%s/.", scheme, at))
+	if issued == "" {
+		p.Notice(fmt.Sprintf("The job's page is at %s://%s/.", scheme, at))
+	} else { // Browsers send no fragment to a server. A period would become part of the link.
+		p.Notice(fmt.Sprintf("The job's page is at %s://%s/#/?access=%s", scheme, at, issued))
+	}
 	// Stop the server first, because requests use the state views that the page closes.
 	o.stops = append(o.stops, stopServer, func() { page.Close() })
 	return nil

@@ -123,6 +123,10 @@ func summaryOf(manifest *pb.Manifest, p *plan.Plan) Summary {
 	}
 	rows := countsOf(manifest)
 	for _, n := range p.Nodes {
+		out.EventTime = out.EventTime || n.Time != nil
+		if n.Sink != nil && !n.IsMirrored() {
+			out.Sinks++
+		}
 		if n.View != nil {
 			out.Views++
 			out.ViewChanges += rows[n.Name].GetRowsIn()

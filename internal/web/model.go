@@ -63,6 +63,8 @@ type Summary struct {
 	CommittedAt    string         `json:"committed_at"`
 	FinishedAt     *string        `json:"finished_at"`
 	RowsPublished  int64          `json:"rows_published"` // rows passed to committed sinks
+	Sinks          int            `json:"sinks"`          // excludes those of mirrors
+	EventTime      bool           `json:"event_time"`     // some rows have one
 	Views          int            `json:"views"`          // materialized ones
 	ViewChanges    int64          `json:"view_changes"`   // rows inserted into them or deleted
 	StateBytes     int64          `json:"state_bytes"`    // keyed state

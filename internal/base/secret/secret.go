@@ -3,6 +3,7 @@
 package secret
 
 import (
+	"crypto/rand"
 	"crypto/sha256"
 	"crypto/subtle"
 	"fmt"
@@ -37,6 +38,12 @@ func ReadOr(path, variable string) (Token, error) {
 		return Read(path)
 	}
 	return parse(text, "$"+variable)
+}
+
+// Generate returns a random token, and its text for the user.
+func Generate() (_ Token, text string) {
+	text = rand.Text()
+	return Token{text}, text
 }
 
 func parse(text, place string) (Token, error) {

@@ -20,6 +20,9 @@ type Line[P any] struct {
 	Params  P
 	Engine  Flags
 	Command Command
+	// LocalPage is set if everyone on this machine can read and edit the job anyway. The process then
+	// serves its page on a loopback port, unless Engine has an address.
+	LocalPage bool
 }
 
 // Program is the kong grammar of a job's binary.
@@ -49,7 +52,7 @@ type Program[P any] struct {
 
 // Line returns the command line that k has parsed into p.
 func (p *Program[P]) Line(k *kong.Context) Line[P] {
-	return Line[P]{p.Params, p.Engine, k.Selected().Target.Interface().(Command)}
+	return Line[P]{Params: p.Params, Engine: p.Engine, Command: k.Selected().Target.Interface().(Command)}
 }
 
 // RoleProgram is the kong grammar of a program that has a single command.
@@ -60,7 +63,7 @@ type RoleProgram[P any, R Command] struct {
 }
 
 // Line returns the command line that has been parsed into p.
-func (p *RoleProgram[P, R]) Line() Line[P] { return Line[P]{p.Params, p.Engine, p.Role} }
+func (p *RoleProgram[P, R]) Line() Line[P] { return Line[P]{Params: p.Params, Engine: p.Engine, Command: p.Role} }
 
 func (*RoleProgram[P, R]) role() string { return strings.ToLower(reflect.TypeFor[R]().Name()) }
 

@@ -72,6 +72,9 @@ func (b *Beside) limitMemory(process int64) {
 	b.server.Heap = process / 3 * 2
 }
 
+// HasUsers reports whether clients must log in. Otherwise the server listens on a loopback address.
+func (b *Beside) HasUsers() bool { return b.server.Users != nil }
+
 // TLS returns the server's configuration, or nil if it has no certificate.
 func (b *Beside) TLS() *tls.Config { return b.server.TLS }
 

@@ -111,13 +111,19 @@ type process struct {
 	page string
 }
 
-var address = regexp.MustCompile(`http://[^ ]+/`)
+var address = regexp.MustCompile(`http://[^ ]+/(#\S+)?`)
 
 // start starts a program and waits until it says where its page is.
 func start(t *testing.T, dir, path string, args ...string) *process {
 	t.Helper()
+	return startWithToken(t, "open sesame, please", dir, path, args...)
+}
+
+// startWithToken is start with another control token, which may be empty.
+func startWithToken(t *testing.T, token, dir, path string, args ...string) *process {
+	t.Helper()
 	p := &process{t: t, cmd: exec.Command(path, args...)}
-	p.cmd.Dir, p.cmd.Env = dir, append(os.Environ(), "SABOT_TOKEN=open sesame, please")
+	p.cmd.Dir, p.cmd.Env = dir, append(os.Environ(), "SABOT_TOKEN="+token)
 	r, w, err := os.Pipe()
 	if err != nil {
 		t.Fatal(err)

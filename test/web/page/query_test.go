@@ -24,7 +24,7 @@ func testOddities(t *testing.T, sabot string) {
 	b := open(t, page+"#/odd/constructor", 1400, 900, false)
 	b.wait("1 table, 2 views")
 	b.until(`document.querySelector(".relation[title=order]").innerText.includes("2 rows")`)
-	b.until(`document.querySelector(".relation[title$=day] .name-end").innerText.endsWith("by_day")`)
+	b.until(wholeNames)
 	b.inspect("sql-long-names")
 
 	eval[bool](b, `["localStorage", "sessionStorage"].every((name) =>
@@ -78,6 +78,52 @@ func testClientViews(t *testing.T, sabot string) {
 	eval[string](b, `location.hash = "/open"`)
 	b.wait("1 table, 1 view")
 }
+
+// testFirstHour follows the address that sabot run --sql prints, for a job with 100 models.
+func testFirstHour(t *testing.T, sabot string) {
+	script := `SET client_views = true;
+		CREATE TABLE invoices (id bigint) WITH (connector = 'file', url = 'in/*.csv', watch = '1s');`
+	for i := range 100 {
+		input := "invoices"
+		if i >= 4 {
+			input = fmt.Sprintf("billing__invoice_%d_line_item_details", i/4-1)
+		}
+		script += fmt.Sprintf(`CREATE MATERIALIZED VIEW billing__invoice_%d_line_item_details AS
+			SELECT id + 1 AS id FROM %s;`, i, input)
+	}
+	dir := t.TempDir()
+	put(t, dir, "shop.sql", script)
+	put(t, dir, "in/1.csv", "id\n40\n2\n")
+	page := startWithToken(t, "", dir, sabot, "run", "shop.sql", "--sql", "127.0.0.1:0").page
+	b := open(t, page, 1400, 900, false)
+	b.wait("1 table, 100 views", "2 rows read")
+	b.until(`!location.href.includes("access")`)
+	b.until(wholeNames)
+	b.until(`document.querySelector(".viewport").getBoundingClientRect().height < innerHeight`)
+	b.inspect("first-hour")
+	text := eval[string](b, "document.body.innerText")
+	for _, absent := range []string{"Watermark", "Partitions", "Output", "Incidents", "Late rows"} {
+		if strings.Contains(text, absent) {
+			t.Errorf("the page shows %q, which the job does not have", absent)
+		}
+	}
+	b.click(".relation.group")
+	b.until(`document.querySelector(".group-head")`)
+	b.until(wholeNames)
+	b.inspect("first-hour-group")
+
+	eval[string](b, `location.hash = "/shop/query"`)
+	b.until(editorRoot)
+	b.click(".editor")
+	b.do(chromedp.KeyEvent("create materialized view total as select sum(id) as n from invoices"))
+	b.click(".query button")
+	b.wait("This changes the job")
+	b.inspect("first-hour-edit")
+	b.click("form:has([name=token]) button")
+	b.wait("Done.")
+}
+
+const wholeNames = `[...document.querySelectorAll(".operator-name")].every((e) => e.scrollWidth <= e.clientWidth)`
 
 const editorRoot = `document.querySelector(".editor")?.shadowRoot`
 

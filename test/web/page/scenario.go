@@ -77,6 +77,7 @@ func (s scenario) at(now time.Time) web.Job {
 		Summary: web.Summary{
 			StartedAt:     timestamp(end.Add(-s.ran)),
 			CommittedAt:   timestamp(commit),
+			EventTime:     true,
 			Objects:       318,
 			Partitions:    s.parts,
 			Splits:        s.splits,
@@ -89,6 +90,7 @@ func (s scenario) at(now time.Time) web.Job {
 		n := o.Node
 		n.RowsIn, n.RowsOut = int64(o.in*float64(read)), int64(o.out*float64(read))
 		if n.Kind == "sink" {
+			j.Summary.Sinks++
 			j.Summary.RowsPublished += n.RowsIn
 		}
 		if len(n.Inputs) == 0 && s.lag != nil {

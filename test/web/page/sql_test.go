@@ -55,6 +55,7 @@ func TestSQL(t *testing.T) {
 	t.Run("editor", func(t *testing.T) { testEditor(t, shop.page) })
 	t.Run("oddities", func(t *testing.T) { testOddities(t, sabot) })
 	t.Run("client views", func(t *testing.T) { testClientViews(t, sabot) })
+	t.Run("first hour", func(t *testing.T) { testFirstHour(t, sabot) })
 	t.Run("looks", func(t *testing.T) { testLooks(t, shop.page, all.page) })
 	t.Run("build", func(t *testing.T) {
 		shop.stop()

@@ -117,7 +117,7 @@ function content(page) {
       )
     );
   }
-  const offered = Object.entries(views).filter(([, v]) => v.appliesTo?.(job) ?? true);
+  const offered = Object.entries(views).filter(([, v]) => v === view || (v.appliesTo?.(job) ?? true));
   return [
     error && h("div", { key: "error", class: "notice warn", role: "alert" }, `▲ ${error.message}`),
     address.query.at && past(page),

@@ -62,6 +62,11 @@ export function verdict(job) {
 
 const behind = 10; // seconds of lag that are worth mentioning
 
+/** stateOf returns the state to show. A job whose lag grows is slow, even if no stage is a bottleneck. */
+export function stateOf(job) {
+  return job.state === "running" && backlogOf(job)?.grows ? "slow" : job.state;
+}
+
 /** pace describes whether a running job keeps up with its input. */
 function pace(job) {
   const { status, summary } = job;
@@ -72,24 +77,33 @@ function pace(job) {
   }
   const { rows, seconds } = lagOf(job);
   if (seconds === null && rows === null) return "It reads its input. How much is left is not known.";
-  if (seconds === null ? rows === 0 : seconds < behind) return "It keeps up with its input.";
-  return seconds === null
-    ? `It is ${plural(rows, "row")} behind its input${trend(job, "lag_rows", rows)}.`
-    : `It is ${duration(seconds)} behind its input${trend(job, "lag_seconds", seconds)}.`;
+  const backlog = backlogOf(job);
+  if (!backlog) return "It keeps up with its input.";
+  const text = `It is ${seconds === null ? plural(rows, "row") : duration(seconds)} behind its input`;
+  if (backlog.grows) return `${text}, and falls further behind.`;
+  return backlog.lasts < 30 * 86400 ? `${text}, and needs about ${roughly(backlog.lasts)} to catch up.` : `${text}.`;
 }
 
-/** trend describes the change in lag, by comparing the last minute with the minute before. */
-function trend(job, field, now) {
+/**
+ * backlogOf says whether the lag grows, and for how many seconds it will last. It returns null if the
+ * lag is unknown, or not worth mentioning.
+ */
+function backlogOf(job) {
+  const { rows, seconds } = lagOf(job);
+  if (seconds === null ? !rows : seconds < behind) return null;
+  const lag = seconds ?? rows;
+  const change = trend(job, seconds === null ? "lag_rows" : "lag_seconds");
+  return { grows: change * 60 > 0.01 * lag, lasts: change < 0 ? lag / -change : Infinity };
+}
+
+/** trend returns the change in lag per second, by comparing the last minute with the minute before. */
+function trend(job, field) {
   const known = job.history.filter((s) => s.at >= job.history.at(-1).at - 120 && s[field] !== null);
   const half = Math.floor(known.length / 2);
   const mean = (list, of) => list.reduce((sum, s) => sum + of(s), 0) / list.length;
   const [before, after] = [known.slice(0, half), known.slice(half)];
   const span = half && mean(after, (s) => s.at) - mean(before, (s) => s.at);
-  if (span < 4) return "";
-  const change = (mean(after, (s) => s[field]) - mean(before, (s) => s[field])) / span; // for each second
-  if (change * 60 > 0.01 * now) return ", and falls further behind";
-  const left = now / -change;
-  return change < 0 && left < 30 * 86400 ? `, and needs about ${roughly(left)} to catch up` : "";
+  return span < 4 ? 0 : (mean(after, (s) => s[field]) - mean(before, (s) => s[field])) / span;
 }
 
 /**

@@ -5,6 +5,7 @@ import { route } from "./layout.js";
 import { readable } from "./viewport.js";
 
 const crowded = 8; // a job's relations at one depth are collapsed if there are more
+// Long names widen these.
 const card = { width: 196, height: 60 };
 const cell = { width: 176, height: 28, gap: 6 }; // a member of an expanded group
 export const groupHeader = 32;
@@ -132,8 +133,8 @@ function place(boxes, width) {
   const graph = new Graph();
   graph.setGraph({ rankdir: down ? "TB" : "LR", ranksep: down ? 36 : 56, nodesep: 12, edgesep: 6 });
   const boxOf = new Map(boxes.flatMap((b) => b.members.map((r) => [r.key, b.key])));
-  const grids = new Map(boxes.filter((b) => b.expanded).map((b) => [b.key, grid(b.members.length, width)]));
-  for (const box of boxes) graph.setNode(box.key, { ...(grids.get(box.key) ?? card) });
+  const grids = new Map(boxes.filter((b) => b.expanded).map((b) => [b.key, grid(b.members, width)]));
+  for (const box of boxes) graph.setNode(box.key, { ...(grids.get(box.key) ?? cardOf(box)) });
   for (const box of boxes) {
     for (const from of box.members.flatMap((r) => r.reads).map((key) => boxOf.get(key))) {
       if (from && from !== box.key) graph.setEdge(from, box.key, {});
@@ -146,11 +147,11 @@ function place(boxes, width) {
     const corner = { x: x - width / 2, y: y - height / 2, width, height };
     places.set(box.key, corner);
     if (!box.expanded) continue;
-    const { rows } = grids.get(box.key);
+    const { rows, cellWidth } = grids.get(box.key);
     box.members.forEach((r, i) => {
-      const left = corner.x + cell.gap + Math.floor(i / rows) * (cell.width + cell.gap);
+      const left = corner.x + cell.gap + Math.floor(i / rows) * (cellWidth + cell.gap);
       const top = corner.y + groupHeader + (i % rows) * (cell.height + cell.gap);
-      places.set(r.key, { ...cell, x: left, y: top });
+      places.set(r.key, { ...cell, width: cellWidth, x: left, y: top });
     });
   }
   const edges = graph.edges().map(({ v, w }) => ({
@@ -161,17 +162,32 @@ function place(boxes, width) {
   return { width: graph.graph().width, height: graph.graph().height, down, places, edges };
 }
 
+const ruler = document.createElement("canvas").getContext("2d");
+const inset = 28; // the padding and the borders of a box
+
+/** widthFor returns the width of a box that shows a whole name. The font matches the style sheets. */
+function widthFor(name, fontSize) {
+  ruler.font = `600 ${fontSize}px ${getComputedStyle(document.body).fontFamily}`;
+  return Math.ceil(ruler.measureText(name).width) + inset;
+}
+
+function cardOf({ type, members }) {
+  return type === "relation" ? { ...card, width: Math.max(card.width, widthFor(members[0].title, 14)) } : card;
+}
+
 /**
  * grid returns the size of an expanded group. Its members wrap, because one column would be many
  * screens tall.
  */
 function grid(members, available) {
-  const fitting = Math.max(1, Math.floor(available / readable / (cell.width + cell.gap)));
-  const columns = Math.min(fitting, Math.ceil(Math.sqrt(members / 6)));
-  const rows = Math.ceil(members / columns);
+  const cellWidth = Math.max(cell.width, ...members.map((r) => widthFor(r.name, 12)));
+  const fitting = Math.max(1, Math.floor(available / readable / (cellWidth + cell.gap)));
+  const columns = Math.min(fitting, Math.ceil(Math.sqrt(members.length / 6)));
+  const rows = Math.ceil(members.length / columns);
   return {
     rows,
-    width: cell.gap + columns * (cell.width + cell.gap),
+    cellWidth,
+    width: cell.gap + columns * (cellWidth + cell.gap),
     height: groupHeader + rows * (cell.height + cell.gap),
   };
 }

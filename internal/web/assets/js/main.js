@@ -4,8 +4,9 @@ import { address, change, link } from "./address.js";
 import { render } from "./dom.js";
 import { Feed } from "./feed.js";
 import { frame } from "./frame.js";
+import { stateOf } from "./health.js";
 import { Rates } from "./rates.js";
-import { jobPath } from "./server.js";
+import { jobPath, keepControlToken } from "./server.js";
 import { withoutKeys } from "./stages.js";
 import { views } from "./views.js";
 import { jobsPaths } from "./views/jobs.js";
@@ -31,6 +32,11 @@ function draw() {
 
 function show() {
   const at = address();
+  if (at.query.access) {
+    keepControlToken(at.query.access);
+    change({ access: "" }); // so that a copied link does not share the token
+    return;
+  }
   const view = Object.hasOwn(views, at.view) ? views[at.view] : views.overview;
   const path = jobPath(at.job, "", { at: at.query.at });
   const wanted = { "/v1/jobs": at.job ? 30 : 2 };
@@ -50,6 +56,7 @@ function show() {
   }
   version ||= jobs.data?.version;
   const job = at.job && reply.data ? { ...reply.data, graph: withoutKeys(reply.data.graph) } : null;
+  if (job) job.state = stateOf(job);
   if (job && !at.query.at) rates.add(job);
   const page = {
     address: at,

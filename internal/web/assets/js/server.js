@@ -1,5 +1,6 @@
 // Requests to the process that serves the page.
 
+import { h } from "./dom.js";
 import { session } from "./storage.js";
 
 /** Refused is an error response from the server. */
@@ -21,6 +22,25 @@ export function keepToken(token) {
 /** hasToken reports whether a token is kept. */
 export function hasToken() {
   return session.get(slot) !== null;
+}
+
+const controlSlot = "sabot-control-token";
+
+/** keepControlToken keeps the token from the address that the process has printed, until this tab is closed. */
+export function keepControlToken(token) {
+  session.set(controlSlot, token);
+}
+
+/** controlTokenField returns the part of a form that supplies the control token. It asks only if none is kept. */
+export function controlTokenField(props) {
+  const kept = session.get(controlSlot);
+  if (kept) return h("input", { key: "kept", name: "token", type: "hidden", value: kept });
+  return h(
+    "label",
+    { key: "asked" },
+    "Control token, from --token-file or $SABOT_TOKEN ",
+    h("input", { name: "token", type: "password", required: true, autocomplete: "off", ...props }),
+  );
 }
 
 /** jobPath returns the path of a job's resource. */
@@ -47,13 +67,13 @@ export async function read(path) {
 
 /** act requests an action, such as a savepoint, with the control token. */
 export async function act(job, action, body, token) {
-  return answer(
-    await fetch(jobPath(job, `/${action}`), {
-      method: "POST",
-      headers: { Authorization: `Bearer ${token}`, "Content-Type": "application/json" },
-      body: JSON.stringify(body),
-    }),
-  );
+  const response = await fetch(jobPath(job, `/${action}`), {
+    method: "POST",
+    headers: { Authorization: `Bearer ${token}`, "Content-Type": "application/json" },
+    body: JSON.stringify(body),
+  });
+  if (response.status === 401) keepControlToken(null); // another process has issued it
+  return answer(response);
 }
 
 async function answer(response) {

@@ -3,9 +3,10 @@
 
 import { h } from "../dom.js";
 import { count, plural } from "../format.js";
-import { act, Refused } from "../server.js";
+import { act, controlTokenField, Refused } from "../server.js";
 
 export const title = "Actions";
+export const appliesTo = (job) => job.controls;
 
 /**
  * An action has fields, whose values become the body of the request, and a description of its effect.
@@ -184,12 +185,7 @@ function confirmation({ job, redraw, feed }) {
       { onsubmit: submit },
       h("h2", { id: "confirm-title" }, `${action.title}?`),
       h("p", null, action.effect(body, job)),
-      h(
-        "label",
-        null,
-        "Control token, from --token-file or $SABOT_TOKEN",
-        h("input", { name: "token", type: "password", required: true, autofocus: true, autocomplete: "off" }),
-      ),
+      controlTokenField({ autofocus: true }),
       error && h("p", { class: "bad", role: "alert" }, `■ ${error}`),
       h(
         "footer",

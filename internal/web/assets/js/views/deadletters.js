@@ -5,6 +5,7 @@ import { count, exact, instant, plural } from "../format.js";
 import { jobPath } from "../server.js";
 
 export const title = "Dead letters";
+export const appliesTo = (job) => job.status.rows_dead > 0 || job.status.rows_failing > 0;
 export const badge = (job) => {
   const rows = job.status.rows_dead + (job.status.rows_failing ?? 0);
   return rows > 0 && h("span", { class: "badge" }, count(rows));

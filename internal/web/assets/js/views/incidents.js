@@ -4,6 +4,7 @@ import { h } from "../dom.js";
 import { instant } from "../format.js";
 
 export const title = "Incidents";
+export const appliesTo = (job) => Boolean(job.status.incidents);
 export const badge = (job) => job.status.incidents && h("span", { class: "badge calm" }, job.status.incidents.length);
 
 /** draw returns the view. */

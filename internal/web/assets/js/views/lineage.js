@@ -11,8 +11,6 @@ import { arrows, placed, viewport } from "../viewport.js";
 import { kindOf, relation, relationPaths } from "./relation.js";
 
 const maxOpenJobs = 6; // if there are more, each begins as one box
-const longName = 18; // characters; more may not fit into a box
-const keptEnd = 8; // characters of a long name
 
 const path = (job, { query }) => jobPath(job, "/relations", { at: query.at });
 
@@ -169,14 +167,6 @@ function cpuOf(relations) {
   ];
 }
 
-/** nameLabel clips a long name in the middle, because related views often differ only at the end. */
-function nameLabel(tag, name) {
-  const letters = [...name];
-  if (letters.length <= longName) return h(tag, { class: "operator-name" }, name);
-  const end = letters.splice(-keptEnd).join("");
-  return h(tag, { class: "operator-name long-name" }, clipped(letters.join("")), line("name-end", end));
-}
-
 /** contentsOf counts the tables of a mirror, and the rows of any other relation. */
 function contentsOf({ kind, tables, rows }) {
   // These counts include updates and deletes, so they may exceed the size of the table.
@@ -189,7 +179,7 @@ function contentsOf({ kind, tables, rows }) {
 
 function relationBox({ page, places, matches, isMarked }, r, compact = false) {
   const selected = page.address.query.relation === r.key;
-  const name = nameLabel(matches.includes(r.key) ? "mark" : "span", compact ? r.name : r.title);
+  const name = h(matches.includes(r.key) ? "mark" : "span", { class: "operator-name" }, compact ? r.name : r.title);
   const note = trouble(page, [r]);
   const size = r.state_bytes > 0 && h("span", { class: "muted" }, bytes(r.state_bytes));
   return h(

@@ -6,6 +6,7 @@ import { changeTable } from "../rows.js";
 import { jobPath } from "../server.js";
 
 export const title = "Output";
+export const appliesTo = (job) => job.summary.sinks > 0;
 
 const path = (address) => jobPath(address.job, "/output", { at: address.query.at });
 export const wants = (address) => ({ [path(address)]: address.query.at ? 0 : 5 });

@@ -1,4 +1,4 @@
-// The first view of a job: five numbers with their last hour, the lineage or the operators, and the
+// The first view of a job: its key numbers with their last hour, the lineage or the operators, and the
 // workers.
 
 import { h } from "../dom.js";
@@ -60,7 +60,7 @@ const perSecond = (x) => `${count(x)}/s`;
 const longAgo = 30 * 86400; // seconds; older data is a replay, so its delay is meaningless
 
 /**
- * tiles returns the five numbers: `value` and `more` give their current values, `of` reads them from a sample, and
+ * tiles returns the key numbers: `value` and `more` give their current values, `of` reads them from a sample, and
  * `present` is the number at the end of the plot.
  */
 function tiles({ job, rates }) {
@@ -77,7 +77,7 @@ function tiles({ job, rates }) {
     },
     outputTile(job, rate, rates.of(job, allViews)),
     job.live || status.ended || job.state === "past" ? lagTile(lagOf(job)) : staleLagTile(job),
-    watermarkTile(job),
+    ...(job.summary.event_time ? [watermarkTile(job)] : []),
     {
       name: "Last commit",
       value: `${age(status.commit_age_seconds)} ago`,
@@ -242,12 +242,11 @@ function totals(job) {
       fact("State", bytes(summary.state_bytes)),
       fact("In the bucket", bytes(summary.stored_bytes)),
       fact("Objects", count(summary.objects)),
-      fact("Partitions", count(summary.partitions)),
       fact("Splits", count(summary.splits)),
-      fact("Late rows", count(status.rows_late)),
+      fact("Late rows", summary.event_time ? count(status.rows_late) : null),
       fact("Dead letters", count(status.rows_dead + (status.rows_failing ?? 0))),
       fact("Lost rows", status.rows_lost > 0 ? count(status.rows_lost) : null),
-      fact("Outputs to publish", count(summary.outputs_waiting)),
+      fact("Outputs to publish", summary.sinks || summary.outputs_waiting ? count(summary.outputs_waiting) : null),
       fact("Between workers", status.bytes_between_workers > 0 ? bytes(status.bytes_between_workers) : null),
       fact("Started", instant(summary.started_at, job.now)),
       fact("Run", status.run),

@@ -8,6 +8,9 @@ import { jobPath } from "../server.js";
 import { strip } from "../strip.js";
 
 export const title = "Partitions";
+// With one worker and one split for each source, nothing can be distributed unevenly.
+export const appliesTo = (job) =>
+  job.status.workers.length > 1 || job.summary.splits > job.graph.filter((n) => n.kind === "source").length;
 
 const path = (address) => jobPath(address.job, "/shares", { at: address.query.at });
 export const wants = (address) => ({ [path(address)]: address.query.at ? 0 : 2 });

@@ -5,7 +5,7 @@ import { change } from "../address.js";
 import { h } from "../dom.js";
 import { plural } from "../format.js";
 import { numeric, rowTable } from "../rows.js";
-import { act, jobPath, Refused } from "../server.js";
+import { act, controlTokenField, jobPath, Refused } from "../server.js";
 import { editor, selectAll } from "../sql.js";
 import { local } from "../storage.js";
 
@@ -52,7 +52,7 @@ const earlierQueries = (job) => JSON.parse(local.get(historySlot(job))) ?? [];
 
 // A statement that changes the job stays out of the address, or opening a link would repeat it.
 let edit = null;
-const isEdit = (sql) => /^(\s|--[^\n]*\n|set\b[^;]*;)*(create|drop|comment)\b/i.test(sql);
+const isEdit = (sql) => /^(\s|--[^\n]*\n|set\b[^;]*;)*(create|alter|drop|comment)\b/i.test(sql);
 
 function run(job, sql) {
   if (!sql?.trim()) return;
@@ -143,12 +143,8 @@ function editStatus(feed, redraw) {
     h(
       "form",
       { key: "token", class: "query", onsubmit: submit },
-      h(
-        "label",
-        null,
-        "This changes the job. Control token, from --token-file or $SABOT_TOKEN ",
-        h("input", { name: "token", type: "password", required: true, autocomplete: "off" }),
-      ),
+      h("span", null, "This changes the job."),
+      controlTokenField(),
       h("button", { class: "main" }, "Change the job"),
     ),
   ];

@@ -16,6 +16,7 @@ export function workers(job) {
       h("p", null, "The state is safe in the bucket. The first worker that starts resumes from the last commit."),
     );
   }
+  const shares = list.length > 1 ? ["Splits", "Partitions"] : []; // a single worker has them all
   const names = new Set(list.map((w) => w.name));
   return h(
     "section",
@@ -40,7 +41,7 @@ export function workers(job) {
             null,
             h("th", null, "Worker"),
             h("th", null, "Doing"),
-            ["Busy", "Blocked", "Queue", "Splits", "Partitions", "State", "Unread rows", "Lag"].map((t) =>
+            ["Busy", "Blocked", "Queue", ...shares, "State", "Unread rows", "Lag"].map((t) =>
               h("th", { class: "number" }, t),
             ),
           ),
@@ -59,8 +60,7 @@ export function workers(job) {
                 percent(busy(w)),
                 percent(w.blocked),
                 percent(w.queue),
-                count(w.splits),
-                count(w.partitions),
+                ...(shares.length ? [count(w.splits), count(w.partitions)] : []),
                 bytes(w.state_bytes),
                 count(w.lag_rows),
                 duration(w.lag_seconds),
