@@ -46,7 +46,7 @@ func ParseScriptWithin(limit Limit, source string) (all []Statement, err error) 
 var statementWords = strings.Fields(`select with values table create drop insert update delete truncate copy explain
 	describe subscribe refresh flush set reset show`)
 
-var unsupportedStatements = wordSet(`alter analyze call cluster do grant import load merge notify
+var unsupportedStatements = wordSet(`analyze call cluster do grant import load merge notify
 	reindex revoke vacuum`)
 
 func (p *parser) statement() (s Statement) {
@@ -62,6 +62,8 @@ func (p *parser) statement() (s Statement) {
 		s = p.create()
 	case p.take("drop"):
 		s = p.drop()
+	case p.sees("alter"):
+		s = p.alter()
 	case p.take("insert"):
 		s = p.insert()
 	case p.sees("update"), p.sees("delete"), p.sees("truncate"):
@@ -372,7 +374,7 @@ func (p *parser) drop() Statement {
 	if kind := p.takeAny("function", "aggregate"); kind != "" {
 		return p.dropFunction(kind)
 	}
-	d := &Drop{Kind: p.takeAny("table", "view", "materialized view", "index", "type", "domain")}
+	d := &Drop{Kind: p.takeAny("table", "view", "materialized view", "index", "type", "domain", "schema")}
 	if d.Kind == "" {
 		p.expected(`"table", "view", "materialized view", "type" or "domain"`)
 	}

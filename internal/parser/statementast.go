@@ -88,7 +88,7 @@ type CreateSchema struct {
 // CreateExtension is CREATE EXTENSION for one that is built in. It has no effect.
 type CreateExtension struct{ Span }
 
-// Drop is DROP. Kind is "table", "view", "materialized view" or "index".
+// Drop is DROP. Kind is "table", "view", "materialized view", "index", "type", "domain" or "schema".
 type Drop struct {
 	Span
 	Kind              string

@@ -15,15 +15,21 @@ func (n *Node) TakesRequests() bool { return n.Source != nil && n.Source.Request
 // TakesRequests reports whether clients may add views to the job.
 func (p *Plan) TakesRequests() bool { return slices.ContainsFunc(p.Nodes, (*Node).TakesRequests) }
 
-// Client describes a statement that a client has added to a job: a materialized view, an index or a comment.
+// Client describes a statement that a client has added to a job: a schema, a view, an index or a comment.
 type Client struct {
 	Request  string `json:"request"`           // the id of the request that carried it
 	Position int    `json:"position,omitzero"` // among the statements of that request, from 0
 	// Schema is the name that the job had at that time. In a clone, the statement still means the job itself by it.
 	Schema string `json:"schema"`
-	Zone   string `json:"zone,omitempty"`  // the time zone of the connection; empty: UTC
-	View   string `json:"view"`            // that it creates, indexes or describes
-	Index  string `json:"index,omitempty"` // that it creates
+	Zone   string `json:"zone,omitempty"` // the time zone of the connection; empty: UTC
+	// View is the namespace.Key of the view that the statement creates, indexes or describes. For
+	// CREATE SCHEMA, it is the key of an empty name in that schema.
+	View string `json:"view"`
+	// In is the schema of that view. It is empty for the job's own schema, which a clone renames.
+	In    string   `json:"in,omitempty"`
+	Index string   `json:"index,omitempty"` // that it creates
+	Path  NameList `json:"path,omitempty"`  // the search path of the connection
+	Bound Bindings `json:"bound,omitempty"` // of the query of a view
 	// Follows lists the views of other jobs that the statement may read, as from WithFollowed. The job can read
 	// more of them than the author of the statement.
 	Follows string `json:"follows,omitempty"`
@@ -46,6 +52,15 @@ func followed(job, view string) string { return url.PathEscape(job) + "/" + url.
 
 // IsFromClient reports whether a client has sent the statement.
 func (s Statement) IsFromClient() bool { return s.Client.Request != "" }
+
+// IsClientView reports whether a client creates a view of either kind with the statement.
+func (s Statement) IsClientView() bool { return s.IsFromClient() && s.Query != "" }
+
+// IsPlainView reports whether a client creates a view that is not materialized with the statement.
+func (s Statement) IsPlainView() bool { return s.IsClientView() && s.View == "" }
+
+// IsSchema reports whether a client creates a schema with the statement.
+func (s Statement) IsSchema() bool { return s.Client.In != "" && s.Client.View == s.Client.In+"." }
 
 // OfClients returns the statements that clients have added.
 func (script Script) OfClients() Script {

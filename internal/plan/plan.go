@@ -33,6 +33,9 @@ type Plan struct {
 	Connectors map[string]Connector `json:"connectors,omitempty"`
 	// Script is empty unless the job is written in SQL. It is not part of the fingerprint either.
 	Script Script `json:"script,omitempty"`
+	// Bound has the mirrored tables and the views of other jobs that the job's file names. It is not
+	// part of the fingerprint.
+	Bound Bindings `json:"bound,omitempty"`
 	// HasSecrets is set if an expression of Script contains a secret. It stays set for the rest of the
 	// run, because stored errors outlive edits. It is not part of the fingerprint.
 	HasSecrets bool `json:"has_secrets,omitzero"`

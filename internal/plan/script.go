@@ -7,7 +7,9 @@ import "strings"
 type Statement struct {
 	Text  string `json:"text"`            // with the comments and white space that surround it
 	View  string `json:"view,omitempty"`  // the materialized view that it creates; empty: none
-	Query string `json:"query,omitempty"` // of that view
+	Query string `json:"query,omitempty"` // of that view, or of a client's plain view
+	// Declares names the table or the plain view that a statement of the job's file creates.
+	Declares string `json:"declares,omitempty"`
 	// Comment is set if the statement is a COMMENT ON.
 	Comment Comment `json:"comment,omitzero"`
 	// Client is set if a client has sent the statement. Text is then exactly what the client wrote, without a
