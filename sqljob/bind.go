@@ -40,7 +40,7 @@ func (c catalog) bindQuery(r *relation, key []string) (*query, error) {
 	}
 	defer leave()
 	workcount.BoundStatements.Add(1)
-	env := binder.Env{Catalog: mentionRecorder{c, q}, Zone: r.zone}
+	env := binder.Env{Catalog: mentionRecorder{c, q}, Zone: r.zone, Now: c.now}
 	env.ClockStep = cmp.Or(r.options.Clock, r.defaults.Clock)
 	env.MaxDepth = cmp.Or(r.options.MaxDepth, r.defaults.MaxDepth)
 	b := binder.New(env, r.text)

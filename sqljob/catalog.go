@@ -6,11 +6,11 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/types"
-	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/parser"
 	"github.com/sabot-stream/sabot/internal/plan"
@@ -27,14 +27,9 @@ type catalog struct {
 	*compiler
 	revision  int
 	follows   map[string]int // as in plan.Query
-	inScript  bool           // the names are those of a view that is not materialized, which only the script can have
+	within    *relation      // the plain view whose names are being bound; nil for those of the statement
+	now       time.Time      // as in binder.Env
 	columnsOf *tableSource   // the table whose computed columns are being bound, or nil
-}
-
-// client returns the statement of the client that has written the names, if one has.
-func (c catalog) client() (_ plan.Client, ok bool) {
-	s := c.binding[len(c.binding)-1].client
-	return s.Client, s.IsFromClient() && !c.inScript
 }
 
 // maxInlined ends the recursion of a view that reads itself.
@@ -67,10 +62,13 @@ func (c catalog) entryOf(r *relation) (_ binder.Entry, err error) {
 		if c.inlined++; c.inlined > maxInlined {
 			return binder.Entry{}, fmt.Errorf("the view %q reads itself, or is read too often", r.name)
 		}
-		view := &binder.View{Source: r.text, Query: r.view.Query, Columns: r.view.Columns}
-		if _, isClients := c.client(); isClients {
-			c.inScript = true
-			view.Catalog = c
+		if c.clients.failed[r] {
+			return binder.Entry{}, errReadsFailed(r)
+		}
+		c.within = r
+		view := &binder.View{Source: r.text, Query: r.view.Query, Columns: r.view.Columns, Catalog: c}
+		if r.client.IsFromClient() {
+			view.Zone = cmp.Or(r.zone, "UTC")
 		}
 		return binder.Entry{View: view}, nil
 	}
@@ -109,42 +107,6 @@ func (c catalog) entryOf(r *relation) (_ binder.Entry, err error) {
 		}
 	}
 	return binder.Entry{Table: c.tables[key]}, err
-}
-
-// lookup finds a relation of the script. Any schema other than public and that of the job itself is a
-// mirror, or else a job in the same bucket, whose views are tables with the connector view.
-func (c catalog) lookup(name []parser.Ident) (*relation, error) {
-	reader := c.binding[len(c.binding)-1]
-	client, isClients := c.client()
-	if isClients {
-		name = c.nameInScript(reader, name)
-	}
-	if c.script.isMirrored(name) {
-		return c.qualifiedByMirror(name)
-	}
-	if len(name) > 2 {
-		return c.script.lookup(name)
-	}
-	if schema := name[0].Normalized(); len(name) == 1 || schema == "public" || schema == c.Outline.Job {
-		return c.ownRelation(name[len(name)-1])
-	}
-	job, view := name[0].Normalized(), name[1].Normalized()
-	// The name of the job becomes part of an object's key.
-	if isClients && (!client.MayFollow(job, view) || checkpoint.CheckName(job) != nil) {
-		return nil, fmt.Errorf("there is no table or view %s.%s", job, view)
-	}
-	r := &relation{name: job + "-" + view, source: reader.source, offset: reader.offset}
-	if strings.Contains(view, "-") { // the name must show where the job's name ends
-		r.name = job + "/" + view
-	}
-	if c.script.named[r.name] != nil {
-		return nil, fmt.Errorf("the source for %s.%s needs the name %q: rename the table or view that has it", job,
-			view, r.name)
-	}
-	r.follows = plan.TableName{Job: job, View: view}
-	var err error
-	r.table, err = declared.JobView(c.script.connectors, r.text, parser.Span{Start: r.offset}, job, view)
-	return r, err
 }
 
 // File implements binder.Catalog.
@@ -350,16 +312,24 @@ type mentionRecorder struct {
 // Relation implements binder.Catalog.
 func (m mentionRecorder) Relation(name []parser.Ident) (binder.Entry, error) {
 	last := name[len(name)-1]
-	return m.resolve(name, m.q.spells(last.Span, last.Name))
+	return m.resolve(name, m.within == nil && m.q.spells(last.Span, last.Name))
 }
 
 // resolve looks up a name. For isMentioned, see plan.BoundName.
 func (m mentionRecorder) resolve(name []parser.Ident, isMentioned bool) (binder.Entry, error) {
 	entry, err := m.catalog.Relation(name)
 	m.q.resolved = append(m.q.resolved, entry.Table)
-	m.q.noteLookup(name, isMentioned, entry.Table)
-	bypassesRecorder := entry.View != nil && entry.View.Catalog != nil
-	m.q.hasOtherInputs = m.q.hasOtherInputs || err != nil || bypassesRecorder
+	l := lookup{BoundName: plan.BoundName{IsMentioned: isMentioned}, table: entry.Table}
+	if m.within != nil {
+		l.Within = m.within.name
+	}
+	if entry.View != nil {
+		inner := entry.View.Catalog.(catalog)
+		l.view = inner.within
+		entry.View.Catalog = mentionRecorder{inner, m.q}
+	}
+	m.q.noteLookup(name, l)
+	m.q.hasOtherInputs = m.q.hasOtherInputs || err != nil
 	if err != nil || !isMentioned {
 		return entry, err
 	}
@@ -445,6 +415,8 @@ func (c *compiler) describeMention(m mention, revision int) string {
 		return ""
 	case m.relation.isMaterialized():
 		return plan.MaterializedRelation.ID(m.relation.name)
+	case m.relation.client.IsPlainView(): // see describePlainViews
+		return plan.PlainViewRelation.ID(m.relation.name)
 	}
 	r := c.planRelation(plan.PlainViewRelation, m.relation.name)
 	if r.SQL == "" {

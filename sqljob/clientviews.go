@@ -17,6 +17,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/control/clientview"
 	"github.com/sabot-stream/sabot/internal/parser"
 	"github.com/sabot-stream/sabot/internal/plan"
+	"github.com/sabot-stream/sabot/internal/plan/namespace"
 	"github.com/sabot-stream/sabot/internal/planner"
 	"github.com/sabot-stream/sabot/internal/sql/declared"
 	"github.com/sabot-stream/sabot/internal/sql/settings"
@@ -78,7 +79,8 @@ func (requests) Open(_ context.Context, req connectors.OpenRequest) (connectors.
 // clientViews holds the client views of a compilation.
 type clientViews struct {
 	named     map[string]*relation
-	relations []*relation // all that a client may name: those of the script, and then these views
+	relations []*relation             // the same, in the order of their statements
+	stored    map[plan.Statement]bool // the statements of the earlier plan
 
 	begun   bool               // the results of the script are built
 	failed  map[*relation]bool // with a mistake, or left out
@@ -94,11 +96,14 @@ func (c *compiler) declareClientViews() {
 		return
 	}
 	c.clients = clientViews{named: map[string]*relation{}, failed: map[*relation]bool{}}
-	c.clients.relations = slices.Clone(c.script.relations)
+	c.clients.stored = map[plan.Statement]bool{}
+	for _, statement := range c.Earlier.Script {
+		c.clients.stored[statement] = true
+	}
 	for _, statement := range c.Outline.Script.OfClients() { // a view precedes its indexes and comments
 		src := &source{file: statement.Client.View, text: statement.Text, client: statement}
 		src.defaults = *c.script.clientDefaults
-		if err := c.declareClientStatement(src); err != nil {
+		if err := c.declareClientStatement(src); err != nil && !slices.Contains(c.Outline.Omitted, src.file) {
 			src.report(c, 0, err)
 		}
 	}
@@ -107,26 +112,28 @@ func (c *compiler) declareClientViews() {
 func (c *compiler) declareClientStatement(src *source) error {
 	origin := src.client.Client
 	r := c.clients.named[origin.View]
-	if src.client.View != "" {
+	if src.client.IsClientView() {
 		r = &relation{name: origin.View, source: src, definition: src.text + ";", mayStartOver: true}
-		r.view = &parser.CreateView{Materialized: true}
+		r.view = &parser.CreateView{Materialized: !src.client.IsPlainView()}
+		r.targets = origin.Bound.Targets()
 		c.clients.named[r.name], c.clients.failed[r] = r, true // until it is declared
-		if !c.script.isTaken(r.name) {
-			c.clients.relations = append(c.clients.relations, r)
-		}
+		c.clients.relations = append(c.clients.relations, r)
 	}
-	if r == nil || slices.Contains(c.Outline.Omitted, r.name) {
+	// A plain view that no longer fits a table may still fit the columns that its readers know.
+	if r == nil || (r.isMaterialized() && slices.Contains(c.Outline.Omitted, r.name)) {
 		return nil
 	}
 	tree, err := clientview.Parse(src.text)
 	if err != nil {
 		return err
 	}
-	for _, name := range []string{src.client.View, origin.Index} {
-		if name != "" && c.script.isTaken(name) {
-			return &parser.Error{State: sqlstate.DuplicateTable,
-				Message: fmt.Sprintf("the job's script has a table, view or index %q: choose another name", name)}
-		}
+	name := namespace.Key(origin.In, origin.Index)
+	if src.client.IsClientView() {
+		name = origin.View
+	}
+	if c.script.isTaken(name) {
+		return &parser.Error{State: sqlstate.DuplicateTable,
+			Message: fmt.Sprintf("the job's script has a table, view or index %q: choose another name", name)}
 	}
 	switch n := tree.(type) {
 	case *parser.CreateView:
@@ -164,7 +171,7 @@ func (c *compiler) declareClientView(r *relation, view *parser.CreateView) (err 
 func (c *compiler) buildClientViews(*relation) (*plan.Node, error) {
 	c.clients.begun = true
 	for _, name := range slices.Sorted(maps.Keys(c.clients.named)) {
-		if r := c.clients.named[name]; c.buildClientView(r) {
+		if r := c.clients.named[name]; r.isMaterialized() && c.buildClientView(r) {
 			c.withinLimits(r, func() {
 				if err := c.buildIndexes(c.views[r]); err != nil {
 					r.report(c, 0, err)
@@ -172,6 +179,7 @@ func (c *compiler) buildClientViews(*relation) (*plan.Node, error) {
 			})
 		}
 	}
+	c.describePlainViews()
 	return nil, nil
 }
 
@@ -195,9 +203,6 @@ func (c *compiler) checkReadable(r *relation) error {
 	if !reader.client.IsFromClient() || slices.Contains(c.binding, r) { // bindQuery reports a cycle
 		return nil
 	}
-	if r.client.IsFromClient() {
-		c.checkKeepsMeaning(reader, r)
-	}
 	isReadable := c.views[r] != nil || !slices.Contains(c.Outline.Omitted, r.name)
 	if r.client.IsFromClient() && !c.surveying {
 		isReadable = c.buildClientView(r)
@@ -205,62 +210,18 @@ func (c *compiler) checkReadable(r *relation) error {
 	if isReadable && !c.clients.failed[r] {
 		return nil
 	}
+	return errReadsFailed(r)
+}
+
+func errReadsFailed(r *relation) error {
 	return &parser.Error{State: sqlstate.WrongState,
 		Message: fmt.Sprintf("it reads the view %q, which has failed", r.name)}
-}
-
-// nameInScript returns the name that the script would use for a name in the client view r.
-func (c catalog) nameInScript(r *relation, name []parser.Ident) []parser.Ident {
-	isInMirror := func(name []parser.Ident) bool {
-		mirror, table, _ := declared.SplitMirrored(name)
-		if !c.script.isMirrored(name) {
-			return false
-		}
-		_, _, err := c.mirroredSource(mirror, table.Schema, table.Table)
-		return err == nil
-	}
-	if len(name) == 3 && !isInMirror(name) { // dbt writes the database too
-		name = name[1:]
-	}
-	if len(name) != 2 || (c.script.isMirrored(name) && name[0].Normalized() != r.client.Client.Schema) {
-		return name
-	}
-	switch schema := name[0].Normalized(); schema {
-	case c.Outline.Job:
-		return name
-	case r.client.Client.Schema: // the job is a clone
-		if _, err := c.ownRelation(name[1]); err == nil || !isInMirror(name) {
-			return name[1:]
-		}
-		return name
-	}
-	if r.client.Client.MayFollow(name[0].Normalized(), name[1].Normalized()) { // even if the database gains such a table
-		return name
-	}
-	for _, mirror := range c.script.mirrors { // it may be a schema of the mirrored database, such as public
-		in := parser.Ident{Span: name[0].Span, Identifier: plan.Identifier{Name: mirror, Quoted: true}}
-		if full := append([]parser.Ident{in}, name...); isInMirror(full) {
-			return full
-		}
-	}
-	return name
-}
-
-// checkKeepsMeaning refuses a new client view if a stored one has meant a mirrored table by its name. The name is
-// free otherwise, because the models of dbt are often named after the tables that they read or replace.
-func (c *compiler) checkKeepsMeaning(reader, view *relation) {
-	t := c.namedTable(plan.Identifier{Name: view.name, Quoted: true})
-	if t == nil || c.Earlier.Script.QueryOf(view.name) != "" || !slices.Contains(c.Earlier.Script, reader.client) {
-		return
-	}
-	view.report(c, 0, &parser.Error{State: sqlstate.DuplicateTable, Message: fmt.Sprintf("the view %q reads the table "+
-		"%q, and would read this view instead: choose another name, or write %s there", reader.name, view.name, t.Name())})
 }
 
 // toSurvey returns the client views whose demand counts. Clients have no say in the plans of the script.
 func (v *clientViews) toSurvey() (views []*relation) {
 	for _, r := range v.relations {
-		if v.begun && r.client.IsFromClient() && !v.failed[r] {
+		if v.begun && r.isMaterialized() && !v.failed[r] {
 			views = append(views, r)
 		}
 	}

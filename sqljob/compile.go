@@ -23,21 +23,21 @@ type compiler struct {
 	stored  map[string]*plan.Node    // the nodes of the earlier plan, by name
 	earlier map[queryKey]*plan.Query // its queries
 
-	tables      map[instance]*algebra.Table
-	sources     map[*algebra.Table]*tableSource // of the tables that have a connector
-	viewTables  map[*algebra.Table]*view        // of the tables that are materialized views
-	streams     map[*algebra.Table]*plan.Node   // of the tables that are streams of the Go program
-	digests     map[*algebra.Table]string       // see digestOfTable
-	views       map[*relation]*view
-	nodes       map[string]*plan.Node // the rows of sources, backfills, shared joins and recomputed views, by name
-	connectors  map[*plan.Node]plan.Connector
-	relations   map[string]*plan.Relation // of the plan, by ID
-	claimed     map[*plan.Query]bool      // the earlier queries that renamed views have taken
-	binding     []*relation               // the views that are being bound
-	namedTables []plan.NamedTable         // of the mirrors; nil until they are needed
-	results     []*result                 // that have been decided
-	inlined     int                       // plain views in the current statement
-	clients     clientViews
+	tables     map[instance]*algebra.Table
+	sources    map[*algebra.Table]*tableSource // of the tables that have a connector
+	viewTables map[*algebra.Table]*view        // of the tables that are materialized views
+	streams    map[*algebra.Table]*plan.Node   // of the tables that are streams of the Go program
+	digests    map[*algebra.Table]string       // see digestOfTable
+	views      map[*relation]*view
+	nodes      map[string]*plan.Node // the rows of sources, backfills, shared joins and recomputed views, by name
+	connectors map[*plan.Node]plan.Connector
+	relations  map[string]*plan.Relation // of the plan, by ID
+	claimed    map[*plan.Query]bool      // the earlier queries that renamed views have taken
+	binding    []*relation               // the views that are being bound
+	names      scriptNames
+	results    []*result // that have been decided
+	inlined    int       // plain views in the current statement
+	clients    clientViews
 
 	demand       demand
 	surveying    bool                         // binding must not build views
@@ -89,7 +89,9 @@ func compilerOf(s *Script, x *planner.Compilation) *compiler {
 	for _, q := range x.Earlier.Queries {
 		c.earlier[keyOf(q)] = q
 	}
+	c.names = c.newNames()
 	c.declareClientViews()
+	c.followRenames()
 	x.Shared[s] = c
 	x.AtEnd(c.complete)
 	return c
@@ -98,6 +100,7 @@ func compilerOf(s *Script, x *planner.Compilation) *compiler {
 // complete adds the queries and connectors of the script to the plan.
 func (c *compiler) complete() {
 	c.Plan.HasSecrets = c.Plan.HasSecrets || c.Earlier.HasSecrets || c.script.secrets.inUse
+	c.storeBindings()
 	for _, q := range c.results {
 		q.nameNodes()
 		c.Plan.Queries = append(c.Plan.Queries, q.Query)
@@ -260,11 +263,7 @@ func (c *compiler) view(r *relation) (*view, error) {
 	if err != nil {
 		return nil, err
 	}
-	for _, comment := range r.comments {
-		if err := declared.CheckComment(comment.text, comment.tree, r.kind(), q.schema); err != nil {
-			comment.report(c, comment.tree.Start, err)
-		}
-	}
+	c.checkComments(q.query)
 	v := &view{result: q, readsTime: c.readsTime(q.query)}
 	if v.computed, err = c.build(q, q.Outputs); err != nil {
 		return nil, err
@@ -290,6 +289,15 @@ func (c *compiler) view(r *relation) (*view, error) {
 	described.Origins = c.originsOf(q)
 	described.JSONCollations = q.traits.JSONCollations
 	return v, nil
+}
+
+// checkComments reports the comments that do not fit a view.
+func (c *compiler) checkComments(q *query) {
+	for _, comment := range q.comments {
+		if err := declared.CheckComment(comment.text, comment.tree, q.kind(), q.schema); err != nil {
+			comment.report(c, comment.tree.Start, err)
+		}
+	}
 }
 
 // checkInputs refuses an INSERT that continues at its position, but has gained an input that the job has

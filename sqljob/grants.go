@@ -53,7 +53,7 @@ func (c catalog) UseSink(ref *parser.SinkRef) error {
 // checkMayRead keeps a client from reading a destination. The script has declared that table in
 // order to write it, and it may hold the rows of other writers.
 func (c catalog) checkMayRead(r *relation) error {
-	if _, isClients := c.client(); isClients && r.isDestination() {
+	if c.author().client.IsFromClient() && r.isDestination() {
 		return denied(fmt.Sprintf("the job writes to the table %q, which may also hold rows of other writers. To let "+
 			"clients read it, declare a view of it in the job's script", r.name))
 	}

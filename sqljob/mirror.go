@@ -11,7 +11,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/parser"
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/plan/mirror"
-	"github.com/sabot-stream/sabot/internal/sql/binder"
+	"github.com/sabot-stream/sabot/internal/plan/namespace"
 	"github.com/sabot-stream/sabot/internal/sql/declared"
 )
 
@@ -40,73 +40,35 @@ func (s *Script) isMirrored(name []parser.Ident) bool {
 	return ok && slices.Contains(s.mirrors, mirrorName)
 }
 
-// namedTable returns the table that has a name in the schema of the job, or nil. Only mirrors without a
-// destination have such tables.
-func (c *compiler) namedTable(id plan.Identifier) *plan.NamedTable {
-	if c.namedTables == nil {
-		c.namedTables = plan.NamedTables(c.Mirrors)
-	}
-	if found := binder.Find(c.namedTables, func(t plan.NamedTable) string { return t.Relation }, id); len(found) == 1 {
-		return &c.namedTables[found[0]]
-	}
-	return nil
-}
-
 // checkHidesNoTable refuses a new view with the name of a table, since other statements would silently
 // begin to read the view. If a migration adds such a table later, the view keeps the name.
 func (c *compiler) checkHidesNoTable(view *relation) error {
-	t := c.namedTable(plan.Identifier{Name: view.name, Quoted: true})
+	isTable := func(r *namespace.Relation) bool { return r.Kind == namespace.Table }
+	scope := namespace.Scope{Path: []string{c.Outline.Job}, Sees: isTable}
+	t, _ := c.names.Resolve(scope, []plan.Identifier{{Name: view.name, Quoted: true}}) // no statement has an ambiguous name
 	id := plan.MaterializedRelation.ID(view.name)
 	if t == nil || slices.ContainsFunc(c.Earlier.Relations, func(r *plan.Relation) bool { return r.ID == id }) {
 		return nil
 	}
 	return fmt.Errorf("there is already a table %q, which is %s in the database of mirror %q: give the view another name",
-		view.name, t.Name(), t.Mirror)
+		view.name, t.Schema+"."+t.Name, t.Target.Mirror)
 }
 
-// ownRelation resolves a name in the schema of the job: a relation of the script, or else a named table. Only
-// clients see the views of clients.
-func (c catalog) ownRelation(id parser.Ident) (*relation, error) {
-	relations := c.script.relations
-	if _, isClients := c.client(); isClients {
-		relations = c.clients.relations
+// findMirrored resolves mirror.table or mirror.schema.table.
+func (c catalog) findMirrored(mirrorName string, table connectors.TableName) (plan.Target, error) {
+	m := (&plan.Plan{Mirrors: c.Mirrors}).MirrorOf(mirrorName)
+	t, err := mirror.Find(m, table.Schema, table.Table)
+	if err != nil && c.script.fakes != nil {
+		err = fmt.Errorf("%w: begin the test with CREATE TABLE %s.%s (..., PRIMARY KEY (...))", err, mirrorName,
+			strings.TrimPrefix(table.String(), "."))
 	}
-	r, err := lookupIn(relations, []parser.Ident{id})
-	if err == nil {
-		return r, nil
-	}
-	if t := c.namedTable(id.Identifier); t != nil {
-		return c.mirroredTable(t.Mirror, connectors.TableName{Schema: t.Schema, Table: t.Table})
-	}
-	return nil, err
-}
-
-// qualifiedByMirror resolves mirror.table or mirror.schema.table.
-func (c catalog) qualifiedByMirror(name []parser.Ident) (*relation, error) {
-	mirrorName, table, _ := declared.SplitMirrored(name)
-	r, err := c.mirroredTable(mirrorName, table)
-	if len(name) != 2 || mirrorName != c.Outline.Job {
-		return r, err
-	}
-	// The mirror is named like its job, so the name may also mean one of the job's views. If the mirror has a
-	// destination, its tables come first, because a view often takes the name of the table that it reads.
-	if err == nil && !c.Outline.Node(mirrorName).Mirror.OnDemand {
-		return r, nil
-	}
-	if own, ownErr := c.ownRelation(name[1]); ownErr == nil {
-		return own, nil
-	}
-	return r, err
+	return m.TargetOf(t), err
 }
 
 // mirroredTable returns the relation for a table of a mirror. It has a source of its own, on the same change
 // log, because a query needs the previous version of each row, and a copy does not.
 func (c catalog) mirroredTable(mirrorName string, table connectors.TableName) (*relation, error) {
 	input, spec, err := c.mirroredSource(mirrorName, table.Schema, table.Table)
-	if err != nil && c.script.fakes != nil {
-		return nil, fmt.Errorf("%w: begin the test with CREATE TABLE %s.%s (..., PRIMARY KEY (...))", err, mirrorName,
-			strings.TrimPrefix(table.String(), "."))
-	}
 	if err != nil {
 		return nil, err
 	}

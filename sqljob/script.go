@@ -98,6 +98,8 @@ type relation struct {
 	comments []comment
 	follows  plan.TableName // of a table that stands for the view of another job, or belongs to a mirror
 
+	targets map[plan.NameList]plan.Target // of the names in a client's view
+
 	emission
 	mayStartOver  bool // it is one of Script.rebuildable
 	takesLateRows bool // a window names it with late => table
@@ -195,10 +197,8 @@ func (s *Script) declare(r *relation, ifNotExists bool) bool {
 	return false
 }
 
-func (s *Script) lookup(name []parser.Ident) (*relation, error) { return lookupIn(s.relations, name) }
-
-func lookupIn(relations []*relation, name []parser.Ident) (*relation, error) {
-	id := name[len(name)-1]
+func (s *Script) lookup(name []parser.Ident) (*relation, error) {
+	id, relations := name[len(name)-1], s.relations
 	if len(name) > 2 || (len(name) == 2 && name[0].Normalized() != "public") {
 		return nil, fmt.Errorf("there is no schema %q", name[len(name)-2].Name)
 	}

@@ -33,6 +33,11 @@ func storedText(script string) (stored []plan.Statement) {
 		s := plan.Statement{Text: redacted.Of(parser.Span{Start: from, End: to})}
 		if v, ok := statement.(*parser.CreateView); ok && v.Materialized {
 			s.View, s.Query = v.Name[len(v.Name)-1].Normalized(), redacted.Of(v.Query.Span)
+		} else if ok {
+			s.Declares = v.Name[len(v.Name)-1].Normalized()
+		}
+		if t, ok := statement.(*parser.CreateTable); ok {
+			s.Declares = t.Name[len(t.Name)-1].Normalized()
 		}
 		if c, ok := statement.(*parser.Comment); ok {
 			relation := c.Relation[len(c.Relation)-1]

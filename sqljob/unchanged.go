@@ -1,6 +1,7 @@
 package sqljob
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"os"
@@ -26,6 +27,7 @@ import (
 type lookup struct {
 	plan.BoundName
 	table *algebra.Table // nil for a plain view
+	view  *relation      // nil for a table
 }
 
 // origin is the column of a table of which a result has a copy. It is zero for a computed column.
@@ -42,12 +44,13 @@ func (m mentionRecorder) Functions(name string) []*binder.Function {
 }
 
 // noteLookup adds a name to q.lookups, unless it is a repetition.
-func (q *query) noteLookup(name []parser.Ident, isMentioned bool, t *algebra.Table) {
-	l := lookup{plan.BoundName{IsMentioned: isMentioned}, t}
+func (q *query) noteLookup(name []parser.Ident, l lookup) {
 	for _, part := range name {
 		l.Parts = append(l.Parts, part.Identifier)
 	}
-	isSame := func(other lookup) bool { return other.IsMentioned == isMentioned && slices.Equal(other.Parts, l.Parts) }
+	isSame := func(other lookup) bool {
+		return other.IsMentioned == l.IsMentioned && other.Within == l.Within && slices.Equal(other.Parts, l.Parts)
+	}
 	if !slices.ContainsFunc(q.lookups, isSame) {
 		q.lookups = append(q.lookups, l)
 	}
@@ -105,6 +108,10 @@ func (c catalog) repeatLookups(r *relation, earlier *plan.Query) (*query, error)
 		for _, part := range n.Parts {
 			name = append(name, parser.Ident{Identifier: part})
 		}
+		c.within = cmp.Or(c.script.named[n.Within], c.clients.named[n.Within])
+		if n.Within != "" && (c.within == nil || (c.within.client.IsFromClient() && !c.clients.stored[c.within.client])) {
+			return nil, nil // The plain view may no longer have the name.
+		}
 		entry, err := mentionRecorder{c, q}.resolve(name, n.IsMentioned)
 		if err != nil {
 			return nil, err
@@ -159,6 +166,9 @@ func (c *compiler) digestOfInputs(q *query) string {
 			c.digests[l.table] = digestOfTable(l.table)
 		}
 		tables = append(tables, c.digests[l.table])
+		if l.view != nil {
+			tables = append(tables, l.view.name, l.view.definition, l.view.zone)
+		}
 	}
 	return plan.Hash(tables, q.key, c.readsTime(q))
 }

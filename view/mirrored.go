@@ -34,16 +34,17 @@ var ErrIncomplete = errors.New("try again later")
 // MirroredTable is a table in the database of a mirror without a destination, as of one checkpoint. It is
 // valid until its View is closed.
 type MirroredTable struct {
-	Name   string        // in the schema of the job
+	Name   string        // with its schema in the database
 	Schema *arrow.Schema // as of the job's last listing, without excluded columns
 	Key    []string
 	// Problem says why no view can read the table, and is usually empty.
 	Problem string
 
-	view  *View
-	snap  *version
-	plan  *plan.Plan
-	named plan.NamedTable
+	view   *View
+	snap   *version
+	plan   *plan.Plan
+	mirror string
+	listed plan.MirrorTable
 }
 
 // MirroredTables returns the tables of the job's mirrors without a destination. All callers share them, so
@@ -58,7 +59,21 @@ func (v *View) mirroredOf(s *version) (all []*MirroredTable, _ error) {
 	if err != nil {
 		return nil, err
 	}
-	for _, t := range plan.NamedTables(job.Mirrors) {
+	for _, mirror := range job.Mirrors {
+		tables, err := v.tablesOfMirror(s, job, mirror)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, tables...)
+	}
+	return all, s.err
+}
+
+func (v *View) tablesOfMirror(s *version, job *plan.Plan, mirror plan.Mirror) (all []*MirroredTable, _ error) {
+	for _, t := range mirror.Tables {
+		if !t.IsOnDemand() || t.Dropped {
+			continue
+		}
 		var fields []arrow.Field
 		for i, name := range t.Columns[:min(len(t.Columns), len(t.Types))] {
 			typ, err := types.FromArrowName(t.Types[i])
@@ -70,21 +85,22 @@ func (v *View) mirroredOf(s *version) (all []*MirroredTable, _ error) {
 		if fields == nil { // the job may not see them
 			continue
 		}
-		m := &MirroredTable{Name: t.Relation, Schema: arrow.NewSchema(fields, nil), Problem: t.Problem}
+		m := &MirroredTable{Name: t.Name(), Schema: arrow.NewSchema(fields, nil), Problem: t.Problem}
 		if t.Problem == "" {
 			m.Key = t.Key
 		}
-		m.view, m.snap, m.plan, m.named = v, s, job, t
+		m.view, m.snap, m.plan = v, s, job
+		m.mirror, m.listed = mirror.Name, t
 		all = append(all, m)
 	}
-	return all, s.err
+	return all, nil
 }
 
 // JSONCollations is like Materialized.JSONCollations. It is empty if no statement reads the table.
 func (m *MirroredTable) JSONCollations() map[string]string {
 	all := map[string]string{}
 	for _, n := range m.plan.Nodes {
-		if !n.QueriesTable(m.named.Mirror, m.named.MirrorTable) {
+		if !n.QueriesTable(m.mirror, m.listed) {
 			continue
 		}
 		if schema, err := schemacodec.Decode(checkpoint.SourceOf(m.snap.manifest, n.Name).GetSchema()); err == nil {
@@ -110,7 +126,7 @@ func (m *MirroredTable) copies() (all []storedCopy, _ error) {
 		}
 		// No other operator may precede it, or it might lack rows.
 		keyBy := m.plan.Nodes[n.Inputs[0]]
-		if keyBy.Kind != plan.KindKeyBy || !m.plan.Nodes[keyBy.Inputs[0]].QueriesTable(m.named.Mirror, m.named.MirrorTable) {
+		if keyBy.Kind != plan.KindKeyBy || !m.plan.Nodes[keyBy.Inputs[0]].QueriesTable(m.mirror, m.listed) {
 			continue
 		}
 		rows, err := operators.ViewOf(n, m.snap.manifest.Tables[i])
@@ -157,7 +173,7 @@ func (m *MirroredTable) choose(columns []arrow.Field) (storedCopy, error) {
 	if err != nil {
 		return storedCopy{}, err
 	}
-	name := m.snap.manifest.Job + "." + m.Name
+	name := m.Name
 	err = base.WithKind(base.Invalid, fmt.Errorf("no view reads table %s, and %w", name, ErrNotCaptured))
 	for _, c := range copies {
 		var missing []string

@@ -61,6 +61,7 @@ type version struct {
 
 	materialized func() ([]*Materialized, error)  // computes them once
 	mirrored     func() ([]*MirroredTable, error) // likewise
+	catalog      func() (*Catalog, error)         // likewise
 }
 
 // Open returns a view of a job's newest checkpoint. If there is none, the error wraps
@@ -95,6 +96,7 @@ func (v *View) version(manifest *pb.Manifest, pin *pb.Pin, earlier *definition) 
 	}
 	s.materialized = sync.OnceValues(func() ([]*Materialized, error) { return v.materializedOf(s) })
 	s.mirrored = sync.OnceValues(func() ([]*MirroredTable, error) { return v.mirroredOf(s) })
+	s.catalog = sync.OnceValues(func() (*Catalog, error) { return catalogOf(s) })
 	return s
 }
 

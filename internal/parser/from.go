@@ -72,7 +72,7 @@ func (p *parser) fromOperand() (f From) {
 		f = call
 	default:
 		p.take("only")
-		table := &TableRef{Name: p.qualifiedName()}
+		table := &TableRef{Name: p.qualifiedName(), MayHaveAlias: true}
 		if p.take("for", "system_time", "as", "of") {
 			table.AsOf = p.expr()
 		}

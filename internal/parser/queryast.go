@@ -86,6 +86,8 @@ type TableRef struct {
 	Name  []Ident
 	AsOf  Expr // of FOR SYSTEM_TIME AS OF; may be nil
 	Alias Alias
+	// MayHaveAlias is false after TABLE, and in the argument of a function.
+	MayHaveAlias bool
 }
 
 // FileRef is a path, URL or glob in place of a table.

@@ -16,7 +16,7 @@ type Binding struct {
 // BoundName is the name of a table or view that a statement needs.
 type BoundName struct {
 	Parts []Identifier `json:"parts"`
-	// Within is the key of the client's plain view whose query has the name. It may be empty.
+	// Within is the key of the plain view whose query has the name. It may be empty.
 	Within string `json:"within,omitempty"`
 	// IsMentioned is set if the statement itself has the name, and not only a plain view that it reads.
 	IsMentioned bool `json:"mentioned,omitzero"`

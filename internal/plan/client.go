@@ -19,9 +19,7 @@ func (p *Plan) TakesRequests() bool { return slices.ContainsFunc(p.Nodes, (*Node
 type Client struct {
 	Request  string `json:"request"`           // the id of the request that carried it
 	Position int    `json:"position,omitzero"` // among the statements of that request, from 0
-	// Schema is the name that the job had at that time. In a clone, the statement still means the job itself by it.
-	Schema string `json:"schema"`
-	Zone   string `json:"zone,omitempty"` // the time zone of the connection; empty: UTC
+	Zone     string `json:"zone,omitempty"`    // the time zone of the connection; empty: UTC
 	// View is the namespace.Key of the view that the statement creates, indexes or describes. For
 	// CREATE SCHEMA, it is the key of an empty name in that schema.
 	View string `json:"view"`

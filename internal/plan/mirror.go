@@ -92,39 +92,6 @@ func (t MirrorTable) Active() bool { return t.Problem == "" && !t.Dropped }
 // while a statement reads it.
 func (t MirrorTable) IsOnDemand() bool { return t.Sink == "" }
 
-// NamedTable is a table of a mirror without a destination. It is a relation in the schema of its job.
-type NamedTable struct {
-	MirrorTable
-	Mirror   string
-	Relation string // its name in that schema
-}
-
-// NamedTables returns the tables of the mirrors without a destination. Each has the shortest name that is
-// unique among table, schema.table and mirror.schema.table. A table in public beats its namesakes in other schemas.
-func NamedTables(mirrors []Mirror) (all []NamedTable) {
-	uses := map[string]int{}
-	for _, m := range mirrors {
-		for _, t := range m.Tables {
-			if t.IsOnDemand() && !t.Dropped {
-				all = append(all, NamedTable{MirrorTable: t, Mirror: m.Name})
-				uses[t.Table]++
-				uses[t.Name()]++
-			}
-		}
-	}
-	for i, t := range all {
-		switch {
-		case uses[t.Name()] > 1:
-			all[i].Relation = t.Mirror + "." + t.Name()
-		case uses[t.Table] > 1 && t.Schema != "public":
-			all[i].Relation = t.Name()
-		default:
-			all[i].Relation = t.Table
-		}
-	}
-	return all
-}
-
 // ExcludedColumn is a column that a mirror must not read.
 type ExcludedColumn struct {
 	Name    string `json:"name"`

@@ -48,7 +48,12 @@ func storedClients(env *Env, intent Intent, last *pb.Manifest) (e clientEdit, er
 		}
 		return e, err
 	}
-	views := e.stored.Script.ClientViews()
+	views := map[string]bool{} // of either kind
+	for _, s := range e.stored.Script {
+		if s.IsClientView() {
+			views[s.Client.View] = true
+		}
+	}
 	if !outline.TakesRequests() {
 		if len(views) == 0 || intent.AllowStateLoss || intent.StartOver {
 			return e, nil
@@ -63,7 +68,8 @@ func storedClients(env *Env, intent Intent, last *pb.Manifest) (e clientEdit, er
 			env.noticeOnce(fmt.Sprintf("The script takes over the view %q, which a client has created.", s.View))
 		}
 	}
-	e.script = slices.DeleteFunc(e.stored.Script.OfClients(), func(s plan.Statement) bool { return !views[s.Client.View] })
+	isTakenOver := func(s plan.Statement) bool { return !views[s.Client.View] && !s.IsSchema() }
+	e.script = slices.DeleteFunc(e.stored.Script.OfClients(), isTakenOver)
 	for _, undo := range e.stored.Undos {
 		// Once a client has been told of its success, a later build must not undo its request.
 		if isBuildingAny(last, e.stored, undo.Built) {

@@ -45,6 +45,8 @@ func (d *describer) compile(env *Env, intent Intent, outline *plan.Plan, req pla
 			case s.View != "":
 				unbound[s.View] = checkpoint.StorableError(m.Message)
 				outline.Omitted = append(outline.Omitted, s.View)
+			case s.IsPlainView(): // It stays, and its readers get the error.
+				outline.Omitted = append(outline.Omitted, s.Client.View)
 			default:
 				env.noticeOnce(fmt.Sprintf("Dropping %q, which a client has added: %s.", s.Text, m.Message))
 				outline.Script = slices.DeleteFunc(outline.Script, func(other plan.Statement) bool { return other == s })

@@ -102,8 +102,7 @@ func TestDbt(t *testing.T) {
 		s.supervise("run", job, "--bucket", bucket)
 	}))
 	writeModels := func(amount string) {
-		p.write("models/stg_orders.sql", `{{ config(schema='staging' if target.schema == 'shop' else none) }}
-			with orders as (select * from {{ source('db', 'orders') }})
+		p.write("models/stg_orders.sql", `with orders as (select * from {{ source('db', 'orders') }})
 			select id, customer, cents as `+amount+` from orders -- a comment ends the model`)
 		p.write("models/spending.sql", `{{ config(materialized='table', indexes=[{'columns': ['`+amount+`']}],
 			persist_docs={'relation': true, 'columns': true}, meta={'sabot': {'history': '1h'}}) }}
@@ -163,7 +162,7 @@ func TestDbt(t *testing.T) {
 	if err := os.Remove(filepath.Join(p.ours, "macros/sabot.sql")); err != nil {
 		t.Fatal(err)
 	}
-	if out, _ := p.try(p.ours, "run", "--select", "region_count"); !strings.Contains(out, "sabot init --dbt") {
+	if out, _ := p.try(p.ours, "run", "--select", "spending"); !strings.Contains(out, "sabot init --dbt") {
 		t.Errorf("without the macros, dbt prints %s", out)
 	}
 }

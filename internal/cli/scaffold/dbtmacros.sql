@@ -1,7 +1,7 @@
 {#
   Written by sabot init --dbt, for the adapter dbt-postgres.
 
-  Each model becomes a materialized view that a Sabot job keeps up to date. The schema of the profile is the name
+  Each model becomes a materialized view that a Sabot job keeps up to date. The database of the profile is the name
   of that job. dbt's own materializations create a second relation and rename it, which would build every model
   again at each run.
 #}
@@ -21,44 +21,10 @@
     ~ this.identifier ~ ", declare its table with a history in the job's script.") }}
 {% endmaterialization %}
 
-{# A job is one schema, so the custom schemas of models have no effect. #}
-{% macro postgres__generate_schema_name(custom_schema_name, node) -%}
-  {{ target.schema }}
-{%- endmacro %}
-
-{# Unit tests ask for the columns of sources. #}
-{% macro postgres__get_columns_in_relation(relation) %}
-  {% set found = sabot_find(relation.schema or 'public', relation.identifier) %}
-  {{ return(sql_convert_columns_in_relation(found.columns) if found else []) }}
-{% endmacro %}
-
-{# The server lists a mirrored table in the schema of its job. #}
-{% macro sabot_find(schema, name) %}
-  {% for place in [(schema, name), (target.schema, schema ~ '.' ~ name), (target.schema, name)] %}
-    {% set columns = run_query("select column_name, data_type, character_maximum_length, numeric_precision, "
-      ~ "numeric_scale from information_schema.columns where table_schema = '" ~ place[0] ~ "' and table_name = '"
-      ~ place[1] ~ "' order by ordinal_position") %}
-    {% if columns %}
-      {{ return({'name': adapter.quote(place[0]) ~ '.' ~ adapter.quote(place[1]), 'columns': columns}) }}
-    {% endif %}
-  {% endfor %}
-  {{ return(none) }}
-{% endmacro %}
-
-{# The server checks a contract, so the query must name its sources as the server does. #}
-{% macro sabot_check_contract(query) %}
-  {% set checked = namespace(query=query) %}
-  {% for source in graph.sources.values() if source.relation_name in query %}
-    {% set found = sabot_find(source.schema, source.identifier) %}
-    {% if found %}{% set checked.query = checked.query | replace(source.relation_name, found.name) %}{% endif %}
-  {% endfor %}
-  {% do get_assert_columns_equivalent(checked.query) %}
-{% endmacro %}
-
 {% macro sabot_materialize() %}
   {% set relation = this.incorporate(type='materialized_view') %}
   {% if config.get('contract').enforced %}
-    {% do sabot_check_contract(sql) %}
+    {% do get_assert_columns_equivalent(sql) %}
   {% endif %}
   {{ run_hooks(pre_hooks, inside_transaction=False) }}
   {{ run_hooks(pre_hooks, inside_transaction=True) }}

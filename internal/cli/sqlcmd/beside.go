@@ -84,6 +84,7 @@ func (b *Beside) TLS() *tls.Config { return b.server.TLS }
 // jobs that it follows, but its clients must not inherit that access. They do not cover the
 // remaining jobs, on which every query of the catalog would fail.
 func (b *Beside) Serve(ctx context.Context, job string) {
+	b.sessions.DefaultJob = job
 	if b.server.Users != nil {
 		b.sessions.Job = job
 	}

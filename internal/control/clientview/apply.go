@@ -3,6 +3,7 @@ package clientview
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -12,6 +13,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/control/request"
 	"github.com/sabot-stream/sabot/internal/parser"
 	"github.com/sabot-stream/sabot/internal/plan"
+	"github.com/sabot-stream/sabot/internal/plan/namespace"
 )
 
 // The limits of a job's client views. Every reader of the job decodes their text.
@@ -57,7 +59,7 @@ func Apply(job Job, r request.Request) (Change, error) {
 	e.Script = slices.Clone(job.Script)
 	for i, s := range r.Statements {
 		e.Notices = append(e.Notices, nil)
-		e.origin = plan.Client{Request: r.ID, Position: i, Schema: job.Manifest.Job, Zone: s.Zone, Follows: s.Follows}
+		e.origin = plan.Client{Request: r.ID, Position: i, Zone: s.Zone, Path: s.Path, Follows: s.Follows}
 		if err := e.apply(s.Text); err != nil {
 			err.Position = i
 			return Change{}, err
@@ -107,7 +109,8 @@ type editor struct {
 	Manifest *pb.Manifest
 	Change
 	request request.Request
-	origin  plan.Client // of the current statement
+	origin  plan.Client        // of the current statement
+	catalog *namespace.Catalog // see names; nil until it is needed
 }
 
 func (e *editor) apply(text string) *plan.Refusal {
@@ -115,9 +118,16 @@ func (e *editor) apply(text string) *plan.Refusal {
 	if err != nil {
 		return err
 	}
+	if _, keepsNames := tree.(*parser.Comment); !keepsNames { // dbt sends one for each column
+		defer func() { e.catalog = nil }()
+	}
 	switch n := tree.(type) {
+	case *parser.CreateSchema:
+		return e.createSchema(n.Name, n.IfNotExists)
+	case *parser.Rename:
+		return e.rename(n)
 	case *parser.CreateView:
-		if n.Materialized && !n.Temporary {
+		if !n.Temporary {
 			return e.createView(text, n)
 		}
 	case *parser.CreateIndex:
@@ -126,14 +136,16 @@ func (e *editor) apply(text string) *plan.Refusal {
 		return e.comment(text, n)
 	case *parser.Drop:
 		switch n.Kind {
-		case "materialized view":
+		case "schema":
+			return e.dropSchemas(n)
+		case "view", "materialized view":
 			return e.dropViews(n)
 		case "index":
 			return e.dropIndexes(n)
 		}
 	}
-	return refusal(sqlstate.InsufficientPrivilege, 0, "permission denied: in a job, a client can only create and drop "+
-		"materialized views, their indexes and their comments")
+	return refusal(sqlstate.InsufficientPrivilege, 0, "permission denied: in a job, a client can only create, rename "+
+		"and drop schemas, views, indexes and comments")
 }
 
 func (e *editor) notice(format string, args ...any) {
@@ -141,48 +153,13 @@ func (e *editor) notice(format string, args ...any) {
 	e.Notices[last] = append(e.Notices[last], fmt.Sprintf(format, args...))
 }
 
-// nameIn returns the last part of a name, which must be in the job. It ignores the name of a database.
-func (e *editor) nameIn(name []parser.Ident) (string, *plan.Refusal) {
-	last := name[len(name)-1]
-	if len(name) > 3 || (len(name) > 1 && name[len(name)-2].Normalized() != e.Manifest.Job) {
-		return "", refusal(sqlstate.Unsupported, name[0].Start, "a statement or a transaction can change only one job, "+
-			"and this one changes %s", e.Manifest.Job)
-	}
-	if len(last.Name) > maxNameBytes {
-		return "", refusal(sqlstate.LimitExceeded, last.Start, "a name can have at most %d bytes", maxNameBytes)
-	}
-	return last.Normalized(), nil
-}
-
-// find returns the position of the statement that creates a materialized view, or -1.
-func (e *editor) find(view string) int {
-	return slices.IndexFunc(e.Script, func(s plan.Statement) bool { return s.View == view })
-}
-
-func (e *editor) findIndex(name string) int {
-	return slices.IndexFunc(e.Script, func(s plan.Statement) bool { return s.Client.Index == name })
-}
-
-// ownView returns the name of a view that exists, and that clients may change.
-func (e *editor) ownView(name []parser.Ident) (string, *plan.Refusal) {
-	view, err := e.nameIn(name)
-	if err != nil {
-		return "", err
-	}
-	switch i := e.find(view); {
-	case i < 0:
-		return "", refusal(sqlstate.UndefinedTable, name[0].Start, "job %s has no materialized view %q", e.Manifest.Job, view)
-	case !e.Script[i].IsFromClient():
-		return "", refusal(sqlstate.InsufficientPrivilege, name[0].Start, "permission denied: the view %q belongs to "+
-			"the script of job %s: edit the script, and start the job again", view, e.Manifest.Job)
-	}
-	return view, nil
-}
-
 // statement returns the current statement, for a view that it changes.
 func (e *editor) statement(text, view string) plan.Statement {
 	s := plan.Statement{Text: text, Client: e.origin}
 	s.Client.View = view
+	if i := e.find(view); i >= 0 {
+		s.Client.In = e.Script[i].Client.In
+	}
 	return s
 }
 
@@ -193,53 +170,108 @@ func addTo(set *[]string, name string) {
 }
 
 func (e *editor) createView(text string, c *parser.CreateView) *plan.Refusal {
-	view, err := e.nameIn(c.Name)
+	p, err := e.newPlace(c.Name)
 	if err != nil {
 		return err
 	}
+	view, at := p.key(), c.Name[0].Start
+	inputs := e.resolve(view, c.Query)
 	s := e.statement(text, view)
-	s.View, s.Query = view, c.Query.In(text)
-	addTo(&e.Awaited, view)
+	s.Query = c.Query.In(text)
+	s.Client.In = p.schema
+	s.Client.Bound = bindClientViews(inputs)
+	if c.Materialized {
+		s.View = view
+	}
+	changes := true
 	switch i := e.find(view); {
-	case i < 0:
+	case i < 0 || (e.Script[i].IsFromClient() && placeOf(e.Script[i]) != p):
+		if err := e.checkFree(p, at, c.Replace); err != nil {
+			return err
+		}
 		e.Script = append(e.Script, s)
 	case c.IfNotExists:
-		e.notice("relation %q already exists, skipping", view)
-		return nil
+		e.notice("relation %q already exists, skipping", p.name)
+		s, changes = e.Script[i], false
 	case !c.Replace:
-		return refusal(sqlstate.DuplicateTable, c.Name[0].Start, "job %s already has a view %q: use CREATE OR REPLACE",
-			e.Manifest.Job, view)
+		return refusal(sqlstate.DuplicateTable, at, "job %s already has a view %q: use CREATE OR REPLACE", e.Manifest.Job, view)
 	default:
-		if changes, err := e.replaceView(i, s, c); !changes {
+		if changes, err = e.replaceView(i, s, c, readsSame(e.Script[i], inputs)); err != nil {
 			return err
 		}
 	}
-	addTo(&e.Touched, view)
-	addTo(&e.Built, view)
+	if s.View != "" {
+		addTo(&e.Awaited, view)
+	}
+	if changes {
+		addTo(&e.Touched, view)
+	}
+	if changes && s.View != "" {
+		addTo(&e.Built, view)
+	}
 	return nil
 }
 
 // replaceView puts s in the place of the statement at position i, and reports whether that is a change.
-func (e *editor) replaceView(i int, s plan.Statement, c *parser.CreateView) (bool, *plan.Refusal) {
-	if _, err := e.ownView(c.Name); err != nil {
-		return false, err
+func (e *editor) replaceView(i int, s plan.Statement, c *parser.CreateView, readsSame bool) (bool, *plan.Refusal) {
+	if !e.Script[i].IsFromClient() {
+		return false, e.errOfScript(c.Name[0].Start, s.Client.View)
 	}
-	old, failure := e.Script[i], e.failureOf(s.View)
+	old, failure := e.Script[i], e.failureOf(s.Client.View)
 	was, is := old.Client, s.Client
-	isSame := old.Text == s.Text && was.Zone == is.Zone && was.Schema == is.Schema && was.Follows == is.Follows
-	isOutdated := failure != nil || e.omitsColumns(s.View)
+	isSame := old.Text == s.Text && was.Zone == is.Zone && was.Follows == is.Follows && readsSame
+	isOutdated := failure != nil || e.omitsColumns(s.View) || (old.IsPlainView() && !e.isDescribed(is.View))
 	if isSame && !isOutdated {
 		return false, nil
 	}
 	if failure.GetLosesInput() && !e.request.AllowStateLoss {
 		return false, refusal(sqlstate.WrongState, c.Name[0].Start, "the view %q has failed, and input of its earlier "+
-			"rows may have expired since: to build it from the input that remains, SET allow_state_loss = on", s.View)
+			"rows may have expired since: to build it from the input that remains, SET allow_state_loss = on", is.View)
 	}
 	if isOutdated {
-		addTo(&e.Retried, s.View)
+		addTo(&e.Retried, is.View)
 	}
 	e.Script[i] = s
+	if old.IsPlainView() != s.IsPlainView() {
+		isAttached := func(other plan.Statement) bool { return other.Client.View == is.View && other != s }
+		e.Script = slices.DeleteFunc(e.Script, isAttached)
+		e.forgetBuilds([]string{is.View})
+	}
+	if s.IsPlainView() {
+		return true, e.rebuildReaders(s, c.Name[0].Start)
+	}
 	return true, nil
+}
+
+// isDescribed reports whether the job could bind a plain view at its last start.
+func (e *editor) isDescribed(view string) bool {
+	id := plan.PlainViewRelation.ID(view)
+	return slices.ContainsFunc(e.Stored.Relations, func(r *plan.Relation) bool { return r.ID == id })
+}
+
+// rebuildReaders makes the request wait for the materialized views that compute a replaced plain view.
+func (e *editor) rebuildReaders(s plan.Statement, at int) *plan.Refusal {
+	view := s.Client.View
+	inputs := slices.Collect(maps.Values(s.Client.Bound.Targets()))
+	for _, reader := range append(e.readersOf([]string{view}), view) {
+		if slices.Contains(inputs, plan.Target{Name: reader}) {
+			return refusal(sqlstate.InvalidRecursion, at, "the view %q reads itself", view)
+		}
+		if e.Script[e.find(reader)].IsPlainView() {
+			continue
+		}
+		addTo(&e.Awaited, reader)
+		if failure := e.failureOf(reader); failure != nil && !failure.LosesInput && failure.Cause != pb.Rejection_UNBOUND {
+			addTo(&e.Retried, reader)
+		}
+	}
+	return nil
+}
+
+// forgetBuilds ends the wait for some views that are no longer materialized.
+func (e *editor) forgetBuilds(views []string) {
+	isGone := func(view string) bool { return slices.Contains(views, view) }
+	e.Built, e.Awaited = slices.DeleteFunc(e.Built, isGone), slices.DeleteFunc(e.Awaited, isGone)
 }
 
 // omitsColumns reports whether a view selects * from a table that has gained a column since.
@@ -275,12 +307,21 @@ func (e *editor) createIndex(text string, c *parser.CreateIndex) *plan.Refusal {
 	if e.failureOf(view) != nil && !slices.Contains(e.Retried, view) { // the job would not check its columns
 		return refusal(sqlstate.WrongState, c.Table[0].Start, "the view %q has failed: replace it first", view)
 	}
-	isTaken := func(name string) bool { return e.find(name) >= 0 || e.findIndex(name) >= 0 }
+	if e.Script[e.find(view)].IsPlainView() {
+		return refusal(sqlstate.WrongObjectType, c.Table[0].Start, "%q cannot have an index, because its rows are not "+
+			"stored: make it a materialized view", view)
+	}
 	s := e.statement(text, view)
-	if c.Name == nil {
-		s.Client.Index = c.GenerateName(view, isTaken)
-	} else if s.Client.Index, err = e.nameIn([]parser.Ident{*c.Name}); err != nil {
-		return err
+	isTaken := func(name string) bool {
+		p := place{s.Client.In, name}
+		return e.find(p.key()) >= 0 || e.findIndex(p) >= 0
+	}
+	s.Client.Index = c.GenerateName(placeOf(s).name, isTaken)
+	if c.Name != nil {
+		if err := checkLength(*c.Name); err != nil {
+			return err
+		}
+		s.Client.Index = c.Name.Normalized()
 	}
 	indexes := 0
 	for _, other := range e.Script {
@@ -328,19 +369,14 @@ func (e *editor) comment(text string, c *parser.Comment) *plan.Refusal {
 
 func (e *editor) dropIndexes(d *parser.Drop) *plan.Refusal {
 	for _, name := range d.Names {
-		index, err := e.nameIn(name)
-		if err != nil {
-			return err
-		}
-		switch i := e.findIndex(index); {
-		case i >= 0:
+		switch i, err := e.ownIndex(name); {
+		case err == nil:
 			addTo(&e.Touched, e.Script[i].Client.View)
 			e.Script = slices.Delete(e.Script, i, i+1)
 		case d.IfExists:
-			e.notice("index %q does not exist, skipping", index)
+			e.notice("index %q does not exist, skipping", name[len(name)-1].Normalized())
 		default:
-			return refusal(sqlstate.UndefinedObject, name[0].Start, "no client has created an index %q in job %s", index,
-				e.Manifest.Job)
+			return err
 		}
 	}
 	return nil
@@ -350,11 +386,14 @@ func (e *editor) dropViews(d *parser.Drop) *plan.Refusal {
 	var dropped []string
 	for _, name := range d.Names {
 		view, err := e.ownView(name)
+		if err == nil {
+			err = e.checkKind(view, "DROP", d.Kind, name[0].Start)
+		}
 		switch {
 		case err == nil:
 			addTo(&dropped, view)
-		case d.IfExists && err.State == string(sqlstate.UndefinedTable):
-			e.notice("materialized view %q does not exist, skipping", name[len(name)-1].Normalized())
+		case d.IfExists && isMissing(err):
+			e.notice("%s %q does not exist, skipping", d.Kind, name[len(name)-1].Normalized())
 		default:
 			return err
 		}
@@ -364,60 +403,31 @@ func (e *editor) dropViews(d *parser.Drop) *plan.Refusal {
 		return refusal(sqlstate.DependentObjects, 0, "cannot drop %s, because other views depend on it: %s. Use CASCADE "+
 			"to drop them too", strings.Join(dropped, ", "), strings.Join(readers, ", "))
 	}
-	for _, view := range readers {
-		e.notice("drop cascades to materialized view %s.%s", e.Manifest.Job, view)
+	e.removeViews(dropped, readers)
+	return nil
+}
+
+// removeViews drops the views that a statement names, and those to which it cascades.
+func (e *editor) removeViews(named, cascaded []string) {
+	for _, view := range cascaded {
+		e.notice("drop cascades to %s %s", e.kindOf(view), e.spell(placeOf(e.Script[e.find(view)])))
 	}
-	dropped = append(dropped, readers...)
-	isDropped := func(view string) bool { return slices.Contains(dropped, view) }
-	e.Script = slices.DeleteFunc(e.Script, func(s plan.Statement) bool { return isDropped(s.Client.View) })
-	e.Built, e.Awaited = slices.DeleteFunc(e.Built, isDropped), slices.DeleteFunc(e.Awaited, isDropped)
+	dropped := slices.Concat(named, cascaded)
+	e.Script = slices.DeleteFunc(e.Script, func(s plan.Statement) bool { return slices.Contains(dropped, s.Client.View) })
+	e.forgetBuilds(dropped)
 	for _, view := range dropped {
 		addTo(&e.Touched, view)
 		if e.failureOf(view) != nil { // a later statement may create it again, with the same text
 			addTo(&e.Retried, view)
 		}
 	}
-	return nil
-}
-
-// readersOf returns the other client views that read some views, directly or not. It uses the bound queries of the
-// stored plan, because a name in the text may stand for a WITH query. It therefore skips the views that have been
-// replaced since. If these read a dropped view, they fail to compile.
-func (e *editor) readersOf(views []string) (readers []string) {
-	isStored := map[plan.Statement]bool{}
-	for _, s := range e.Stored.Script {
-		isStored[s] = true
-	}
-	reads := map[string][]string{} // by view
-	for _, r := range e.Stored.Relations {
-		if r.Kind == plan.MaterializedRelation {
-			reads[r.Name] = r.Reads
-		}
-	}
-	for _, r := range checkpoint.FailedResults(e.Manifest) {
-		for _, input := range r.Failure.Views {
-			if !r.Sink {
-				reads[r.Name] = append(reads[r.Name], plan.MaterializedRelation.ID(input))
-			}
-		}
-	}
-	for queue := slices.Clone(views); len(queue) > 0; queue = queue[1:] {
-		id := plan.MaterializedRelation.ID(queue[0])
-		for _, s := range e.Script {
-			isReader := s.IsFromClient() && isStored[s] && slices.Contains(reads[s.View], id)
-			if isReader && !slices.Contains(views, s.View) && !slices.Contains(readers, s.View) {
-				readers, queue = append(readers, s.View), append(queue, s.View)
-			}
-		}
-	}
-	return readers
 }
 
 func (e *editor) checkSize() *plan.Refusal {
 	views, bytes := 0, 0
 	for _, s := range e.Script.OfClients() {
-		bytes += len(s.Text) + len(s.Client.Zone) + len(s.Client.Follows)
-		if s.View != "" {
+		bytes += len(s.Text) + len(s.Client.Zone) + len(s.Client.Follows) + len(s.Client.Path)
+		if s.IsClientView() || s.IsSchema() {
 			views++
 		}
 	}

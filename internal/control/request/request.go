@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"github.com/dustin/go-humanize/english"
+
+	"github.com/sabot-stream/sabot/internal/plan"
 )
 
 // Request asks a job to do something once.
@@ -54,9 +56,10 @@ func IsTombstone(body []byte) bool {
 
 // Statement is the text of one statement, without a semicolon.
 type Statement struct {
-	Text    string `json:"text"`
-	Zone    string `json:"zone,omitempty"`    // as in plan.Client
-	Follows string `json:"follows,omitempty"` // likewise
+	Text    string        `json:"text"`
+	Zone    string        `json:"zone,omitempty"`    // as in plan.Client
+	Follows string        `json:"follows,omitempty"` // likewise
+	Path    plan.NameList `json:"path,omitempty"`    // likewise
 }
 
 // IsRepair reports whether the action has a part that only the owner may ask for.

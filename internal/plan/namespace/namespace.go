@@ -269,7 +269,7 @@ func prefer(all []*Relation, passes func(*Relation) bool) (preferred []*Relation
 func (c *Catalog) Elsewhere(s Scope, id plan.Identifier) string {
 	for _, r := range c.byName[strings.ToLower(id.Name)] {
 		if r.Name == id.Name && s.sees(r) {
-			return "; did you mean " + r.Schema + "." + r.Name + "?"
+			return " (did you mean " + r.Schema + "." + r.Name + "?)"
 		}
 	}
 	return ""

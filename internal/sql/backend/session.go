@@ -106,6 +106,39 @@ func (s *Session) Exec(ctx context.Context, st session.Statement, out session.Ou
 	return s.run(ctx, st, out)
 }
 
+// ExecInQuery is like Exec for one statement of a query that may have several. rest has the later
+// ones. Outside a block, consecutive statements that change a job form one edit. It takes effect
+// before the next statement that could read it.
+func (s *Session) ExecInQuery(ctx context.Context, st session.Statement, rest []session.Statement, out session.Output) error {
+	isWaiting := s.DeferredEdits() != session.Edits{}
+	if s.inBlock() || !(isWaiting || (session.MayEdit(st) && continuesEdit(rest))) {
+		return s.Exec(ctx, st, out)
+	}
+	s.DeferEdits(s.DeferredEdits())
+	if err := s.Exec(ctx, st, out); err != nil || s.inBlock() {
+		return err
+	}
+	if s.DeferredEdits() != (session.Edits{}) && continuesEdit(rest) {
+		return nil
+	}
+	return s.CommitEdits(ctx, st)
+}
+
+// continuesEdit reports whether some statements begin with a change or the command of a
+// transaction, apart from settings.
+func continuesEdit(statements []session.Statement) bool {
+	for _, st := range statements {
+		switch st.Tree.(type) {
+		case *parser.Set:
+		case *parser.Transaction:
+			return true
+		default:
+			return session.MayEdit(st)
+		}
+	}
+	return false
+}
+
 func (s *Session) run(ctx context.Context, st session.Statement, out session.Output) (err error) {
 	var tag string
 	switch n := st.Tree.(type) {
@@ -128,7 +161,7 @@ func (s *Session) run(ctx context.Context, st session.Statement, out session.Out
 	case *parser.Release:
 		tag, err = s.release(st, n)
 	case *parser.Query, *parser.CopyOut, *parser.Subscribe, *parser.Set, *parser.Show, *parser.Describe,
-		*parser.ShowTables, *parser.ShowCreate, *parser.Explain, *parser.Flush, *parser.Refresh, *parser.CreateSchema:
+		*parser.ShowTables, *parser.ShowCreate, *parser.Explain, *parser.Flush, *parser.Refresh:
 		return s.Session.Exec(ctx, st, out)
 	default:
 		return s.write(ctx, st, out)
@@ -148,7 +181,8 @@ func (s *Session) write(ctx context.Context, st session.Statement, out session.O
 	}
 	edits := s.DeferredEdits()
 	err := s.Session.Exec(ctx, st, out)
-	if err == nil && s.DeferredEdits() == edits { // otherwise it waits for COMMIT
+	_, isSchema := st.Tree.(*parser.CreateSchema)              // in a block, it waits for COMMIT or has no effect
+	if err == nil && !isSchema && s.DeferredEdits() == edits { // otherwise it waits for COMMIT
 		s.tx.writes++
 	}
 	return err

@@ -19,10 +19,11 @@ import (
 // noteCollations records the defaults of the tables that a query reads, also through views, because
 // they apply to the strings that precede those tables too. Binding reports the names that it cannot find.
 func (b *Binder) noteCollations(q *parser.Query) {
-	seen := map[string]bool{}
-	for queries := []*parser.Query{q}; len(queries) > 0; queries = queries[1:] {
-		ctes := map[string]bool{}
-		_ = parser.Walk(queries[0], func(n parser.Statement, _ int) error { // the visitor never fails
+	isQueued := map[*parser.Query]bool{}
+	for views := []View{{Query: q, Catalog: b.env.Catalog}}; len(views) > 0; views = views[1:] {
+		catalog := views[0].Catalog
+		ctes, seen := map[string]bool{}, map[string]bool{}
+		_ = parser.Walk(views[0].Query, func(n parser.Statement, _ int) error { // the visitor never fails
 			switch n := n.(type) {
 			case *parser.Query:
 				for _, cte := range n.With {
@@ -36,10 +37,15 @@ func (b *Binder) noteCollations(q *parser.Query) {
 					break
 				}
 				seen[name] = true
-				if entry, _ := b.env.Catalog.Relation(n.Name); entry.Table != nil {
+				if entry, _ := catalog.Relation(n.Name); entry.Table != nil {
 					b.noteCollation(entry.Table.Collation)
-				} else if entry.View != nil {
-					queries = append(queries, entry.View.Query)
+				} else if entry.View != nil && !isQueued[entry.View.Query] && len(isQueued) < maxBlocks {
+					isQueued[entry.View.Query] = true
+					view := *entry.View
+					if view.Catalog == nil {
+						view.Catalog = catalog
+					}
+					views = append(views, view)
 				}
 			}
 			return nil

@@ -40,12 +40,23 @@ type Relation struct {
 	Omitted       view.Omitted      // likewise
 	CPUShare      *float64          // as in checkpoint.WorkShares; nil: unknown
 	StateWarnings []string          // as in view.Materialized
+	JobView       string            // the name by which its job knows a materialized view
+	// Inputs returns the schemas and names of the relations that Query names. It may be nil.
+	Inputs func() [][2]string
 	// Freshness reads the bucket. It is nil unless the relation is the view of a job.
 	Freshness func() (view.Freshness, error)
 
 	oid     int64
 	indexes []index     // a primary key comes first
 	system  *definition // nil for a relation of the user
+}
+
+// Listing holds the objects that a user sees.
+type Listing struct {
+	Relations []Relation
+	Schemas   []string // may omit those of Relations
+	Databases []string // may omit that of the session
+	Path      []string // the search path, with the schemas that it implies
 }
 
 // index is a primary key, or a secondary index of a job's view.
@@ -81,8 +92,9 @@ type Catalog struct {
 	// Names reports whether the statement has a table of that name in any FROM.
 	Names func(table string) bool
 	// List returns the relations of the user. Once it has succeeded, it is not called again.
-	List func() ([]Relation, error)
+	List func() (Listing, error)
 
+	jobs       []string            // as in Listing.Databases
 	relations  []*Relation         // the user's relations, then the system tables
 	own        []*Relation         // only the former
 	byName     map[[2]string]int64 // the OIDs of relations and indexes, by schema and name
@@ -107,7 +119,11 @@ func (c *Catalog) load() error {
 	c.schemas = map[string]int64{catalogSchema: catalogOID, "public": publicOID, standardSchema: standardOID}
 	c.taken = map[int64]string{}
 	c.byName = map[[2]string]int64{}
-	for _, r := range listed {
+	c.jobs = listed.Databases
+	for _, schema := range listed.Schemas {
+		c.schemaOID(schema)
+	}
+	for _, r := range listed.Relations {
 		r.oid = c.oidOf(r.qualifiedName())
 		r.indexes = c.indexesOf(&r)
 		c.add(&r)
@@ -124,7 +140,7 @@ func (c *Catalog) load() error {
 	for _, t := range c.types {
 		c.typeByOID[t.int("oid")] = t
 	}
-	c.lookupPath = c.path()
+	c.lookupPath = slices.DeleteFunc(listed.Path, func(schema string) bool { return c.schemas[schema] == 0 })
 	if !slices.Contains(c.lookupPath, catalogSchema) {
 		c.lookupPath = slices.Insert(c.lookupPath, 0, catalogSchema)
 	}

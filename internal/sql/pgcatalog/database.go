@@ -30,9 +30,16 @@ func (c *Catalog) namespaces() (rows []row) {
 }
 
 func (c *Catalog) databases() []row {
-	return []row{{"oid": databaseOID, "datid": databaseOID, "datname": c.Database, "datdba": userOID,
+	rows := []row{{"oid": databaseOID, "datid": databaseOID, "datname": c.Database, "datdba": userOID,
 		"encoding": utf8Encoding, "datlocprovider": "c", "datcollate": "C", "datctype": "C", "datallowconn": true,
 		"datconnlimit": -1, "dattablespace": tablespaceOID}}
+	for _, job := range c.jobs {
+		if job != c.Database {
+			oid := c.oidOf("database " + job)
+			rows = append(rows, rows[0].with(row{"oid": oid, "datid": oid, "datname": job}))
+		}
+	}
+	return rows
 }
 
 func (c *Catalog) roles() []row {

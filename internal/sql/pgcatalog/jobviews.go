@@ -19,7 +19,7 @@ func (c *Catalog) jobViews() (rows []row, _ error) {
 		if err != nil {
 			return nil, err
 		}
-		v := row{"job": f.Job, "name": r.Name, "state": f.State, "checkpoint": f.Checkpoint,
+		v := row{"job": f.Job, "name": r.JobView, "state": f.State, "checkpoint": f.Checkpoint,
 			"committed_at": f.Committed.UTC().Format(time.RFC3339Nano), "failed": f.State == view.Failed,
 			"building": nullIfEmpty(r.Building), "definition": nullIfEmpty(r.Query), "late_rows": r.Omitted.Late,
 			"watermark_table": nullIfEmpty(r.Watermark.Source), "watermark_split": nullIfEmpty(r.Watermark.Split)}

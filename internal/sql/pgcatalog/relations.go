@@ -2,8 +2,6 @@ package pgcatalog
 
 import (
 	"slices"
-
-	"github.com/sabot-stream/sabot/internal/parser"
 )
 
 var relationKinds = map[string]string{tableKind: "r", viewKind: "v", materializedKind: "m"}
@@ -71,32 +69,14 @@ func (c *Catalog) rules() (rows []row) {
 	return rows
 }
 
-// inputsOf returns the listed relations that the query of a view names. A name without a schema is
-// in the view's schema.
+// inputsOf returns the listed relations that the query of a view names.
 func (c *Catalog) inputsOf(view *Relation) []*Relation {
-	trees, err := parser.ParseScript(view.Query)
-	if err != nil || len(trees) != 1 { // the view has no SQL, or the user may not see it
+	if view.Query == "" || view.Inputs == nil { // the view has no SQL, or the user may not see it
 		return nil
 	}
-	ctes, named := map[string]bool{}, map[[2]string]bool{}
-	_ = parser.Walk(trees[0], func(node parser.Statement, _ int) error { // the visitor never fails
-		switch n := node.(type) {
-		case *parser.Query:
-			for _, cte := range n.With {
-				ctes[cte.Name.Normalized()] = true
-			}
-		case *parser.TableRef:
-			last := len(n.Name) - 1
-			name := n.Name[last].Normalized()
-			if last > 0 {
-				named[[2]string{n.Name[last-1].Normalized(), name}] = true
-			} else if !ctes[name] {
-				named[[2]string{view.Schema, name}] = true
-			}
-		}
-		return nil
-	})
-	return slices.DeleteFunc(slices.Clone(c.own), func(r *Relation) bool { return !named[[2]string{r.Schema, r.Name}] })
+	inputs := view.Inputs()
+	isOther := func(r *Relation) bool { return r == view || !slices.Contains(inputs, [2]string{r.Schema, r.Name}) }
+	return slices.DeleteFunc(slices.Clone(c.own), isOther)
 }
 
 // descriptions lists pg_description.

@@ -43,44 +43,28 @@ type Jobs struct {
 	fixed  map[string]bool       // see Fix
 }
 
-// Names lists the jobs.
+// Names lists the jobs of which the user may read anything.
 func (j *Jobs) Names(ctx context.Context) ([]string, error) {
 	switch {
-	case j.Bucket == nil:
+	case j.Bucket == nil, j.Only != "" && !j.mayRead(j.Only):
 		return nil, nil
 	case j.Only != "":
 		return []string{j.Only}, nil
 	}
-	return checkpoint.ListJobs(ctx, j.Bucket)
+	jobs, err := checkpoint.ListJobs(ctx, j.Bucket)
+	return slices.DeleteFunc(jobs, func(job string) bool { return !j.mayRead(job) }), err
 }
 
-// Views returns the views of a job, and reports whether the job exists.
-func (j *Jobs) Views(ctx context.Context, job string) (views []*view.Materialized, exists bool, err error) {
-	if !j.mayRead(job) {
-		return nil, false, nil
-	}
-	v, known := j.opened[job]
-	if !known {
-		v, err = j.open(ctx, job)
+// Catalog returns the catalog of a job, or nil if the user sees no such job.
+func (j *Jobs) Catalog(ctx context.Context, job string) (*Catalog, error) {
+	if _, known := j.opened[job]; !known && j.mayRead(job) {
+		v, err := j.open(ctx, job)
 		if err != nil {
-			return nil, false, err
+			return nil, err
 		}
 		j.remember(job, v)
 	}
-	views, err = j.Visible(job, v)
-	return views, v != nil, err
-}
-
-// Visible returns the views of a job's commit that the statement may read. The commit may be nil.
-func (j *Jobs) Visible(job string, commit *view.View) ([]*view.Materialized, error) {
-	if commit == nil || !j.mayRead(job) {
-		return nil, nil
-	}
-	views, err := commit.Materialized()
-	if !j.Grants.Covers(job) {
-		views = slices.DeleteFunc(slices.Clone(views), func(m *view.Materialized) bool { return !j.Grants.Allows(job, m.Name) })
-	}
-	return views, err
+	return j.CatalogOf(job, j.opened[job])
 }
 
 func (j *Jobs) mayRead(job string) bool {
@@ -97,7 +81,7 @@ func (j *Jobs) remember(job string, v *view.View) {
 // opensAtOnce limits the requests of OpenAll.
 const opensAtOnce = 16
 
-// OpenAll reads the commits of several jobs together, for later calls of Views. Those report any
+// OpenAll reads the commits of several jobs together, for later calls of Catalog. Those report any
 // errors.
 func (j *Jobs) OpenAll(ctx context.Context, jobs []string) {
 	found := make([]*view.View, len(jobs))
@@ -111,7 +95,7 @@ func (j *Jobs) OpenAll(ctx context.Context, jobs []string) {
 			})
 		}
 	}
-	_ = reads.Wait() // Views tries again
+	_ = reads.Wait() // Catalog tries again
 	for i, v := range found {
 		if v != nil {
 			j.remember(jobs[i], v)
@@ -162,10 +146,10 @@ func (j *Jobs) Advance(job string, commit *view.View) bool {
 	return true
 }
 
-// View returns a job that Views has found.
+// View returns a job that Catalog has found.
 func (j *Jobs) View(job string) *view.View { return j.opened[job] }
 
-// Commit identifies the commit of a job that Views has opened. It is zero if there is none.
+// Commit identifies the commit of a job that Catalog has opened. It is zero if there is none.
 func (j *Jobs) Commit(job string) (id [3]uint64) {
 	if v := j.opened[job]; v != nil {
 		id = [3]uint64{uint64(v.Manifest().Term), v.Epoch(), uint64(v.Manifest().CommittedUs)}
@@ -173,7 +157,7 @@ func (j *Jobs) Commit(job string) (id [3]uint64) {
 	return id
 }
 
-// Opened returns the commit of a job that Views has found.
+// Opened returns the commit of a job that Catalog has found.
 func (j *Jobs) Opened(job string) *view.View { return j.opened[job] }
 
 // InUse reports whether the statement has found a job.

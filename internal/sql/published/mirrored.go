@@ -3,7 +3,6 @@ package published
 import (
 	"context"
 	"iter"
-	"slices"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
@@ -12,25 +11,6 @@ import (
 	"github.com/sabot-stream/sabot/internal/sql/algebra"
 	"github.com/sabot-stream/sabot/view"
 )
-
-// MirroredTables returns the granted tables of a job that Views has found. A view hides a table of the same name.
-func (j *Jobs) MirroredTables(job string) ([]*view.MirroredTable, error) {
-	v := j.opened[job]
-	if v == nil {
-		return nil, nil
-	}
-	tables, err := v.MirroredTables()
-	if err != nil || tables == nil {
-		return nil, err
-	}
-	views, err := v.Materialized()
-	isView := map[string]bool{}
-	for _, m := range views {
-		isView[m.Name] = true
-	}
-	isHidden := func(t *view.MirroredTable) bool { return isView[t.Name] || !j.Grants.Allows(job, t.Name) }
-	return slices.DeleteFunc(tables, isHidden), err
-}
 
 // MirroredTable returns the table of a mirror as a table of a query. Whether the job stores its rows depends on
 // the columns, which only the scan knows. explain may reword the errors of the scan.

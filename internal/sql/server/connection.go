@@ -263,7 +263,7 @@ func (c *connection) query(ctx context.Context, text string) error {
 		if err = context.Cause(ctx); err == nil || i == 0 {
 			out := &rows{sender: c.sender, session: c.Session.Session, formats: c.formatsOf(statements[i])}
 			began := clock.Real().Now()
-			err = c.Exec(ctx, statements[i], out.outputFor(statements[i]))
+			err = c.ExecInQuery(ctx, statements[i], statements[i+1:], out.outputFor(statements[i]))
 			c.observe(statements[i], began)
 		}
 	}

@@ -11,10 +11,9 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/sqlstate"
-	"github.com/sabot-stream/sabot/checkpoint"
-	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/internal/parser"
+	"github.com/sabot-stream/sabot/internal/plan/namespace"
 	"github.com/sabot-stream/sabot/internal/sql/algebra"
 	"github.com/sabot-stream/sabot/internal/sql/binder"
 	"github.com/sabot-stream/sabot/internal/sql/pgcatalog"
@@ -22,62 +21,45 @@ import (
 	"github.com/sabot-stream/sabot/view"
 )
 
-// listJobViews describes the views of all jobs. It lists all objects of the bucket.
-func (x *execution) listJobViews(ctx context.Context) (all []pgcatalog.Relation, err error) {
-	if x.jobs.Bucket == nil {
-		return nil, nil
+// describeJobView returns the entry of pg_catalog for a materialized view, without its name.
+func (x *execution) describeJobView(ctx context.Context, job string, v *view.Materialized) pgcatalog.Relation {
+	freshness := func() (view.Freshness, error) {
+		f, err := x.freshnessOf(ctx, job)
+		f.Error = x.visibleCause(job, f.Error)
+		return f.Of(v), err
 	}
-	x.watch(always)
-	type jobNames struct{}
-	names, err := fetch(x, jobNames{}, func() ([]string, error) {
-		names, err := x.jobs.Names(ctx)
-		x.jobs.OpenAll(ctx, names)
-		return names, err
-	})
-	if err != nil {
-		return nil, err
-	}
-	for _, job := range names {
-		views, _, err := x.viewsOf(ctx, job)
-		if kind := base.KindOf(err); err != nil && kind != base.Invalid && kind != base.Corrupt {
-			return nil, err // a single unreadable job fails only the queries that name it
-		}
-		var shares map[string]float64
-		if len(views) > 0 && x.grants.Covers(job) { // a share also reveals the load of the other views
-			shares = checkpoint.WorkShares(x.jobs.View(job).Manifest())
-		}
-		for _, v := range views {
-			var cpuShare *float64
-			if share, ok := shares[v.Name]; ok {
-				cpuShare = &share
-			}
-			freshness := func() (view.Freshness, error) {
-				f, err := x.freshnessOf(ctx, job)
-				f.Error = x.visibleCause(job, f.Error)
-				return f.Of(v), err
-			}
-			all = append(all, pgcatalog.Relation{Schema: job, Name: v.Name, Kind: "materialized view",
-				Columns: v.Schema, Query: v.Query, Building: v.Building, Indexes: v.Indexes(), Freshness: freshness,
-				Key: v.UniqueKey(), Comments: v.Comments, Rows: v.Rows, Bytes: &v.Bytes, Modifiers: v.TypeModifiers,
-				Failure: x.visibleCause(job, v.Failure), Watermark: x.visibleWatermark(job, v), Omitted: v.Omitted,
-				StateWarnings: x.visibleStateWarnings(job, v), CPUShare: cpuShare})
-		}
-		all = append(all, x.listMirrored(job)...)
-	}
-	return all, nil
+	return pgcatalog.Relation{JobView: v.Name, Kind: "materialized view",
+		Columns: v.Schema, Query: v.Query, Building: v.Building, Indexes: v.Indexes(), Freshness: freshness,
+		Key: v.UniqueKey(), Comments: v.Comments, Rows: v.Rows, Bytes: &v.Bytes, Modifiers: v.TypeModifiers,
+		Failure: x.visibleCause(job, v.Failure), Watermark: x.visibleWatermark(job, v), Omitted: v.Omitted,
+		StateWarnings: x.visibleStateWarnings(job, v)}
 }
 
-// jobView returns the view or the mirrored table of a job that a name denotes, or nil if the name is
-// not in the schema of a job.
-func (x *execution) jobView(ctx context.Context, name []parser.Ident) (*algebra.Table, error) {
-	found, err := x.findToRead(ctx, name)
-	if found.table != nil {
-		return x.tableOfMirror(ctx, found.job, found.table)
+// entryOf returns a relation of a job for the binder.
+func (s *snapshot) entryOf(found jobRelation) (entry binder.Entry, err error) {
+	switch found.named.Kind {
+	case namespace.PlainView:
+		s.inlinesView = true
+		entry.View, err = s.plainView(found.job, found.named)
+	case namespace.Table:
+		entry.Table, err = s.tableOfMirror(s.ctx, found.job, found.table)
+	default:
+		entry.Table, err = s.tableOfView(s.ctx, found.job, found.view)
 	}
-	job, v := found.job, found.view
-	if v == nil {
-		return nil, err
+	if entry.Table == nil || err != nil {
+		return entry, err
 	}
+	database := found.job
+	if found.named.Schema != found.job { // otherwise the name is the same either way
+		database, err = s.database(s.ctx)
+	}
+	name := listedName(database, found.job, found.named)
+	entry.Table.OID = s.oidOf(name[0], name[1])
+	return entry, err
+}
+
+// tableOfView returns the rows of a job's materialized view.
+func (x *execution) tableOfView(ctx context.Context, job string, v *view.Materialized) (*algebra.Table, error) {
 	if err := x.checkHasServed(job, v); err != nil {
 		return nil, err
 	}
@@ -86,94 +68,6 @@ func (x *execution) jobView(ctx context.Context, name []parser.Ident) (*algebra.
 		return x.subscription.table(job, v)
 	}
 	return published.Table(v), x.checkOnce(job, v.Name)
-}
-
-// jobRelation is a view or a mirrored table of a job. The zero value is neither.
-type jobRelation struct {
-	job   string
-	view  *view.Materialized
-	table *view.MirroredTable
-}
-
-// findInJobs is like jobView, but returns the relation itself. It never refreshes its job.
-func (x *execution) findInJobs(ctx context.Context, name []parser.Ident) (jobRelation, error) {
-	return x.searchJobs(name, func(job string) ([]*view.Materialized, bool, error) { return x.viewsOf(ctx, job) })
-}
-
-// findJobView is like findInJobs, but refuses a mirrored table.
-func (x *execution) findJobView(ctx context.Context, name []parser.Ident) (string, *view.Materialized, error) {
-	found, err := x.findInJobs(ctx, name)
-	if found.table != nil {
-		return "", nil, errNotAView(found.job, found.table)
-	}
-	return found.job, found.view, err
-}
-
-// searchJobs resolves a name in each job of the search path: among the views that viewsOf returns, and
-// then among the mirrored tables of the commit that it has opened.
-func (x *execution) searchJobs(name []parser.Ident,
-	viewsOf func(job string) (_ []*view.Materialized, exists bool, _ error)) (jobRelation, error) {
-	id, schemas := name[len(name)-1], append(x.Settings.SearchPath(), x.db.opt.Job)
-	if len(name) > 1 {
-		schemas = []string{name[len(name)-2].Normalized()}
-	}
-	var missing error
-	for _, job := range schemas {
-		if job == "public" {
-			if _, err := x.lookup(name); err == nil {
-				return jobRelation{}, nil
-			}
-		}
-		if (job == "public" && len(name) == 1 && x.db.opt.Job != job) || len(name) > 2 {
-			continue
-		}
-		views, exists, err := viewsOf(job)
-		if err != nil {
-			return jobRelation{}, err
-		}
-		if found := x.relationNamed(job, views, id); exists && found != (jobRelation{}) {
-			x.foundIn(job, name)
-			return found, nil
-		}
-		var names []string
-		for _, v := range views {
-			names = append(names, v.Name)
-		}
-		if exists && (len(name) > 1 || job == x.db.opt.Job) {
-			missing = problem(sqlstate.UndefinedTable, "job %s has no view %q among %q%s", job, id.Name, names,
-				base.DidYouMean(id.Name, names))
-		}
-	}
-	return jobRelation{}, missing
-}
-
-// relationNamed returns the view or the mirrored table that an identifier denotes in a job that viewsOf
-// has opened.
-func (x *execution) relationNamed(job string, views []*view.Materialized, id parser.Ident) jobRelation {
-	if v := viewNamed(views, id); v != nil {
-		return jobRelation{job: job, view: v}
-	}
-	tables, _ := x.jobs.MirroredTables(job) // viewsOf has reported a damaged plan
-	if t := tableNamed(tables, id); t != nil {
-		return jobRelation{job: job, table: t}
-	}
-	return jobRelation{}
-}
-
-// tableNamed returns the mirrored table that an identifier denotes, or nil.
-func tableNamed(tables []*view.MirroredTable, id parser.Ident) *view.MirroredTable {
-	if found := binder.Find(tables, func(t *view.MirroredTable) string { return t.Name }, id.Identifier); len(found) == 1 {
-		return tables[found[0]]
-	}
-	return nil
-}
-
-// viewNamed returns the view that an identifier denotes, or nil.
-func viewNamed(views []*view.Materialized, id parser.Ident) *view.Materialized {
-	if found := binder.Find(views, func(v *view.Materialized) string { return v.Name }, id.Identifier); len(found) == 1 {
-		return views[found[0]]
-	}
-	return nil
 }
 
 // checkHasServed refuses to read a view that has failed without rows.
@@ -235,26 +129,6 @@ func (x *execution) checkFollowable(input string) error {
 	}
 	return problem(sqlstate.Unsupported, "SUBSCRIBE follows the views of one job, and cannot read %s: add the "+
 		"query to a job, or repeat it, as with \\watch in psql", input)
-}
-
-// viewsOfJob is the key under which viewsOf keeps its result.
-type viewsOfJob string
-
-// viewsOf is published.Jobs.Views for a caller that holds the lock.
-func (x *execution) viewsOf(ctx context.Context, job string) (_ []*view.Materialized, exists bool, _ error) {
-	if x.jobs.Bucket == nil {
-		return nil, false, nil
-	}
-	type jobViews struct {
-		views  []*view.Materialized
-		exists bool
-	}
-	found, err := fetch(x, viewsOfJob(job), func() (j jobViews, err error) {
-		j.views, j.exists, err = x.jobs.Views(ctx, job)
-		x.watchJob(job)
-		return j, err
-	})
-	return found.views, found.exists, err
 }
 
 // maxHeldBytes is the size up to which the result of a query over a job is held back.

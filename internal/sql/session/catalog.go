@@ -98,24 +98,25 @@ func (s *snapshot) check(bytes int64) { s.checkLimits(s.ctx, bytes) }
 
 // Relation implements binder.Catalog.
 func (s *snapshot) Relation(name []parser.Ident) (binder.Entry, error) {
-	if entry, found, err := s.systemTable(name); found {
-		return entry, err
-	}
-	if t, err := s.mirroredTable(name); t != nil || err != nil {
-		return binder.Entry{Table: t}, err
-	}
-	if t, err := s.jobView(s.ctx, name); t != nil || err != nil {
-		s.check(0)
-		if t != nil {
-			t.OID = s.oidOf(s.schemas[&name[0]], t.Name)
+	if _, isBound := s.bound[&name[0]]; !isBound {
+		if entry, found, err := s.systemTable(name); found {
+			return entry, err
 		}
-		return binder.Entry{Table: t}, err
+		if t, err := s.mirroredTable(name); t != nil || err != nil {
+			return binder.Entry{Table: t}, err
+		}
+	}
+	if found, err := s.findToRead(s.ctx, name); found.named != nil || err != nil {
+		if s.check(0); err != nil {
+			return binder.Entry{}, err
+		}
+		return s.entryOf(found)
 	}
 	r, err := s.relation(name)
 	if err != nil {
 		return binder.Entry{}, err
 	}
-	s.foundIn("public", name)
+	s.foundIn(name, "public", r.name)
 	s.uses = append(s.uses, r)
 	if r.view != nil {
 		s.inlinesView = true

@@ -13,11 +13,13 @@ import (
 	"github.com/sabot-stream/sabot/internal/control/request"
 	"github.com/sabot-stream/sabot/internal/parser"
 	"github.com/sabot-stream/sabot/internal/plan"
+	"github.com/sabot-stream/sabot/internal/plan/namespace"
 	"github.com/sabot-stream/sabot/internal/sql/binder"
+	"github.com/sabot-stream/sabot/internal/sql/published"
 	"github.com/sabot-stream/sabot/view"
 )
 
-// A statement about a materialized view in a job's schema edits that job. The session checks it as far as it can,
+// A statement about a view or a schema of a job edits that job. The session checks it as far as it can,
 // and then passes its text to the job; see package clientview.
 
 // jobEdit holds the statements of one request.
@@ -26,15 +28,15 @@ type jobEdit struct {
 	request    request.Request
 	statements []Statement // for the positions of errors
 	needsJob   bool        // it is an error if the job does not answer
+	draft      plan.Script // after the statements; nil if only the job can tell
 }
 
 // with returns the edit with a further statement. The receiver may be nil.
-func (e *jobEdit) with(job string, st Statement, zone, follows string) *jobEdit {
+func (e *jobEdit) with(job string, st Statement, text request.Statement) *jobEdit {
 	next := &jobEdit{job: job}
 	if e != nil {
 		*next = *e
 	}
-	text := request.Statement{Text: st.Tree.Pos().In(st.Source), Zone: zone, Follows: follows}
 	next.request.Statements = append(slices.Clip(next.request.Statements), text)
 	next.statements = append(slices.Clip(next.statements), st)
 	return next
@@ -124,18 +126,28 @@ func (x *execution) editJob(ctx context.Context) (tag string, isEdit bool, err e
 	if name == nil {
 		return "", false, x.checkWritesNoJob(ctx)
 	}
-	job, isEdit, err := x.findEditedJob(ctx, name)
-	if err != nil || !isEdit {
-		return "", isEdit, err
+	var edited *published.Catalog
+	err = x.locked(ctx, func() (err error) {
+		edited, err = x.findEditedJob(ctx, name)
+		return err
+	})
+	if err != nil || edited == nil {
+		return "", false, err
+	}
+	job, err := x.newestJob(ctx, edited.Job)
+	if err != nil {
+		return "", true, err
 	}
 	if err := x.checkEdit(job, name); err != nil {
 		return "", true, err
 	}
-	follows, err := x.followedViews(ctx, job)
+	follows, err := x.followedViews(ctx, edited)
 	if err != nil {
 		return "", true, err
 	}
-	e := x.DeferredEdits().pending.with(job.manifest.Job, x.Statement, x.timeZone(), follows)
+	text := request.Statement{Text: x.Tree.Pos().In(x.Source), Zone: x.timeZone(), Follows: follows,
+		Path: plan.ListOf(x.Settings.SearchPath()...)}
+	e := x.DeferredEdits().pending.with(job.manifest.Job, x.Statement, text)
 	_, isFresh := x.Settings.MaxStaleness()
 	e.needsJob = e.needsJob || isFresh
 	e.request.AllowStateLoss = e.request.AllowStateLoss || x.Settings.Value("allow_state_loss") == "on"
@@ -147,6 +159,7 @@ func (x *execution) editJob(ctx context.Context) (tag string, isEdit bool, err e
 	if x.deferred == nil {
 		change, err = x.submit(ctx, job, e)
 	} else if change, _, err = x.try(ctx, job, e); err == nil {
+		e.draft = change.Script
 		x.deferred.pending = e
 	}
 	if err == nil && len(change.Notices) == len(e.statements) {
@@ -155,7 +168,7 @@ func (x *execution) editJob(ctx context.Context) (tag string, isEdit bool, err e
 	return tag, true, err
 }
 
-// checkWritesNoJob refuses a statement that takes a relation of a job for a table or a plain view.
+// checkWritesNoJob refuses a statement that takes a relation of a job for a table.
 func (x *execution) checkWritesNoJob(ctx context.Context) error {
 	var name []parser.Ident
 	switch n := x.Tree.(type) {
@@ -164,43 +177,60 @@ func (x *execution) checkWritesNoJob(ctx context.Context) error {
 	case *parser.Update:
 		name = n.Table.Name
 	case *parser.Drop:
-		if n.Kind == "view" || n.Kind == "table" {
+		if n.Kind == "table" && (!n.IfExists || len(n.Names[0]) > 1) { // a script may clear its own tables
 			name = n.Names[0]
 		}
 	}
-	if len(name) < 2 || name[len(name)-2].Normalized() == "public" {
+	if name == nil {
 		return nil
 	}
 	var found jobRelation
 	err := x.locked(ctx, func() (err error) {
-		found, err = x.findInJobs(ctx, name[len(name)-2:])
+		if !x.isLocal(name) {
+			found, err = x.findInJobs(ctx, name[max(0, len(name)-2):])
+		}
 		return err
 	})
 	drop, isDrop := x.Tree.(*parser.Drop)
-	switch {
-	case found.table != nil:
-		return x.errorAt(&name[0], sqlstate.WrongObjectType, "%s.%s is a mirrored table, which only its database can "+
-			"change", found.job, found.table.Name)
-	case found.view != nil && isDrop:
-		return x.errorAt(&name[0], sqlstate.WrongObjectType, "%s.%s is a materialized view: use DROP MATERIALIZED VIEW",
-			found.job, found.view.Name)
-	case found.view != nil:
-		return x.errorAt(&name[0], sqlstate.WrongObjectType, "%s.%s is a materialized view, which only its job can "+
-			"change", found.job, found.view.Name)
-	case isDrop && drop.IfExists:
-		return nil
+	r, kind := found.named, "view"
+	if found.view != nil {
+		kind = "materialized view"
 	}
-	return x.at(&name[0], err)
+	switch {
+	case r == nil && isDrop && drop.IfExists:
+		return nil
+	case r == nil:
+		return x.at(&name[0], err)
+	case r.IsMirrored():
+		return x.errorAt(&name[0], sqlstate.WrongObjectType, "%s.%s is a mirrored table, which only its database can "+
+			"change", r.Schema, r.Name)
+	case isDrop:
+		return x.errorAt(&name[0], sqlstate.WrongObjectType, "%s.%s is a %s: use DROP %s", r.Schema, r.Name, kind,
+			strings.ToUpper(kind))
+	}
+	return x.errorAt(&name[0], sqlstate.WrongObjectType, "%s.%s is a %s, which only its job can change", r.Schema, r.Name, kind)
 }
 
-// targetOf returns the name of the relation that a statement creates, drops or describes, and its command tag. It
+// MayEdit reports whether a statement is of a kind that can change a job.
+func MayEdit(st Statement) bool {
+	name, _ := targetOf(st.Tree)
+	return name != nil
+}
+
+// targetOf returns the name of the object that a statement creates, changes or drops, and its command tag. It
 // returns nil for any other statement.
 func targetOf(tree parser.Statement) (name []parser.Ident, tag string) {
 	switch n := tree.(type) {
 	case *parser.CreateView:
-		if !n.Temporary {
+		if !n.Temporary && n.Materialized {
 			return n.Name, "CREATE MATERIALIZED VIEW"
+		} else if !n.Temporary {
+			return n.Name, "CREATE VIEW"
 		}
+	case *parser.CreateSchema:
+		return []parser.Ident{n.Name}, "CREATE SCHEMA"
+	case *parser.Rename:
+		return n.Name, "ALTER " + strings.ToUpper(n.Kind)
 	case *parser.CreateTable:
 		if !n.Temporary && len(n.Name) > 1 {
 			return n.Name, "CREATE TABLE"
@@ -210,66 +240,11 @@ func targetOf(tree parser.Statement) (name []parser.Ident, tag string) {
 	case *parser.Comment:
 		return n.Relation, "COMMENT"
 	case *parser.Drop:
-		if n.Kind == "materialized view" || n.Kind == "index" {
+		if slices.Contains([]string{"view", "materialized view", "index", "schema"}, n.Kind) {
 			return n.Names[0], "DROP " + strings.ToUpper(n.Kind)
 		}
 	}
 	return nil, ""
-}
-
-// findEditedJob returns the job in whose schema the target of the statement is, if there is one. A name without a
-// schema means a job only if that takes client views.
-func (x *execution) findEditedJob(ctx context.Context, name []parser.Ident) (_ storedJob, found bool, _ error) {
-	schemas := append(x.Settings.SearchPath(), x.db.opt.Job)
-	if len(name) > 1 {
-		schemas = []string{name[len(name)-2].Normalized()}
-	}
-	created, creates := x.Tree.(*parser.CreateView)
-	if len(name) == 1 && creates && !created.Materialized {
-		return storedJob{}, false, nil
-	}
-	for _, schema := range schemas {
-		// Only the owner can create a durable object in public. Any session may have a temporary one there.
-		if schema == "public" && ((creates && x.access.isOwner()) || (!creates && x.hasRelation(ctx, name))) {
-			break
-		}
-		_, exists, err := x.jobs.Views(ctx, schema)
-		if err != nil {
-			return storedJob{}, false, err
-		}
-		if !exists {
-			continue
-		}
-		job, err := x.newestJob(ctx, schema)
-		if err != nil || len(name) > 1 {
-			return job, err == nil, err
-		}
-		if job.plan.TakesRequests() && (creates || x.hasClientObject(job, name[0].Normalized())) {
-			return job, true, nil
-		}
-	}
-	return storedJob{}, false, nil
-}
-
-func (x *execution) hasRelation(ctx context.Context, name []parser.Ident) (found bool) {
-	_ = x.locked(ctx, func() error { // the statement fails later if ctx has ended
-		_, err := x.lookup(name)
-		found = err == nil
-		return nil
-	})
-	return found
-}
-
-// hasClientObject reports whether a job has a materialized view or a client's index with a name, as the
-// transaction sees it.
-func (x *execution) hasClientObject(job storedJob, name string) bool {
-	script := job.plan.Script
-	if e := x.DeferredEdits().pending; e != nil && e.job == job.manifest.Job {
-		if change, err := job.apply(e); err == nil {
-			script = change.Script
-		}
-	}
-	return slices.ContainsFunc(script, func(s plan.Statement) bool { return s.View == name || s.Client.Index == name })
 }
 
 // checkEdit refuses a statement that the job does not take, or that the session may not send.
@@ -284,18 +259,18 @@ func (x *execution) checkEdit(job storedJob, name []parser.Ident) error {
 	case !x.grants.MayCreate(schema):
 		return x.errorAt(at, sqlstate.InsufficientPrivilege, "permission denied: the user %q needs the grant create:%s",
 			x.User, schema)
-	case strings.HasSuffix(name[len(name)-1].Name, "__dbt_tmp"):
-		return x.errorAt(at, sqlstate.Unsupported, "dbt must replace a model in place, since renaming would build it "+
-			"again at each run: add the macros that sabot init --dbt writes to the project")
-	case isTable || (created != nil && !created.Materialized):
-		return x.errorAt(at, sqlstate.Unsupported, "in job %s, a client can create only materialized views: write "+
+	case isTable && strings.HasSuffix(name[len(name)-1].Name, "__dbt_tmp"):
+		return x.errorAt(at, sqlstate.Unsupported, "a job has no tables of its own, so dbt must build this model as a "+
+			"materialized view: add the macros that sabot init --dbt writes to the project")
+	case isTable:
+		return x.errorAt(at, sqlstate.Unsupported, "in job %s, only materialized views can store rows: write "+
 			"CREATE MATERIALIZED VIEW", schema)
 	case created == nil:
 		return nil
 	}
 	return parser.Walk(created, func(node parser.Statement, _ int) error {
 		if p, ok := node.(*parser.Parameter); ok {
-			return x.errorAt(p, sqlstate.Unsupported, "a materialized view cannot have parameters")
+			return x.errorAt(p, sqlstate.Unsupported, "a view cannot have parameters")
 		}
 		if l, ok := node.(*parser.Literal); ok && x.Settings.Style().DayFirst {
 			if reason := binder.CheckDayFirst(l); reason != "" {
@@ -308,52 +283,42 @@ func (x *execution) checkEdit(job storedJob, name []parser.Ident) error {
 
 // followedViews returns plan.Client.Follows for the statement: the views of other jobs that it names, and that the
 // session may read. The job refuses any other.
-func (x *execution) followedViews(ctx context.Context, job storedJob) (follows string, _ error) {
-	if x.db.opt.Job != "" {
-		return "", nil
+func (x *execution) followedViews(ctx context.Context, edited *published.Catalog) (follows string, _ error) {
+	own, _ := x.draftOf(edited)
+	otherJob := func(id parser.Ident) (*published.Catalog, error) {
+		name := id.Normalized()
+		isMirror := slices.ContainsFunc(edited.Plan.Mirrors, func(m plan.Mirror) bool { return m.Name == name })
+		if name == edited.Job || name == namespace.Public || isMirror {
+			return nil, nil
+		}
+		return x.jobs.Catalog(ctx, name)
 	}
 	for _, table := range parser.NodesOf[*parser.TableRef](x.Tree) {
-		name := table.Name
-		if len(name) < 2 {
+		name, last := table.Name, len(table.Name)-1
+		if last == 0 {
 			continue
 		}
-		other, view := name[len(name)-2].Normalized(), name[len(name)-1].Normalized()
-		isOwn := other == job.manifest.Job || other == "public" || isMirrored(job.plan, other, view)
-		if isOwn || !x.grants.Allows(other, view) {
+		schema, view := name[last-1].Normalized(), name[last].Normalized()
+		if r, _ := own.Resolve(namespace.Scope{}, parser.Identifiers(name)); r == nil {
+			other, err := otherJob(name[last-1])
+			if err != nil {
+				return "", err
+			}
+			if other != nil && other.IsGranted(plan.Target{Name: view}) {
+				follows = plan.WithFollowed(follows, schema, view)
+				continue
+			}
+		}
+		if last != 2 || schema == edited.Job {
 			continue
 		}
-		if _, exists, err := x.jobs.Views(ctx, other); err != nil {
+		// The job ignores the name of a database, and would read its own relation.
+		if other, err := otherJob(name[0]); x.mayPass(ctx, err) {
 			return "", err
-		} else if exists {
-			follows = plan.WithFollowed(follows, other, view)
+		} else if other != nil && other.Job != schema {
+			return "", x.errorAt(table, sqlstate.Unsupported, "a view can read only the materialized views of another "+
+				"job: write %s.%q", other.Job, namespace.Key(schema, view))
 		}
 	}
 	return follows, nil
-}
-
-// isMirrored reports whether a job takes a schema for one of its mirrors, or a name for a table of one.
-func isMirrored(p *plan.Plan, schema, table string) bool {
-	for _, m := range p.Mirrors {
-		isNamed := func(t plan.MirrorTable) bool { return t.Schema == schema && t.Table == table && t.Active() }
-		if m.Name == schema || slices.ContainsFunc(m.Tables, isNamed) {
-			return true
-		}
-	}
-	return false
-}
-
-// createSchema accepts the schemas that exist, because dbt begins with this statement.
-func (x *execution) createSchema(ctx context.Context, c *parser.CreateSchema) error {
-	name := c.Name.Normalized()
-	_, exists, err := x.jobs.Views(ctx, name)
-	switch {
-	case err != nil:
-		return err
-	case !exists && name != "public":
-		return x.errorAt(&c.Name, sqlstate.Unsupported, "each schema is a job, and there is no job %q: start one with "+
-			"sabot run, or use the name of a job as the schema", name)
-	case !c.IfNotExists:
-		return x.errorAt(&c.Name, sqlstate.DuplicateSchema, "the schema %q already exists", name)
-	}
-	return nil
 }

@@ -38,12 +38,14 @@ type Options struct {
 	// The rest is for scans of large views, which wait for their turn. 0 means no such limit.
 	Shared int64
 
-	// Bucket makes each of its jobs a read-only schema with the job's materialized views. It may be
+	// Bucket makes each of its jobs a database, and a schema with the job's views. It may be
 	// nil. Lookups in these views share a cache of half of Memory, or of 256 MiB if that is 0.
 	Bucket objstore.Bucket
 	// Job hides the other jobs of the bucket. The views of this one then need no schema. It may be
 	// empty.
 	Job string
+	// DefaultJob is the database of the sessions whose Database names no job. It may be empty.
+	DefaultJob string
 
 	// Connectors are those that tables can name besides file, stdout, tick, view, python and nexmark, which are
 	// built in. Package connectors/all lists the others.
@@ -137,10 +139,12 @@ type Session struct {
 	deferred *Edits
 	// synced has the last sync of each job, whose commit a transaction may keep reading.
 	synced map[string]fresh.Result
+	chosen databaseChoice
 
-	User, Database string // only reported
-	ProcessID      uint32 // the result of pg_backend_pid
-	Settings       Settings
+	User      string // only reported
+	Database  string // selects a job; it must be set before the first statement
+	ProcessID uint32 // the result of pg_backend_pid
+	Settings  Settings
 	// RowsRead counts the rows that all statements have read. Any goroutine may load it.
 	RowsRead atomic.Int64
 	// Warn receives the warnings of a statement, after its rows and before Output.End. A statement that
@@ -188,7 +192,7 @@ func (db *DB) ClientSession() *Session {
 }
 
 func (db *DB) session(a access, own *scope) *Session {
-	s := &Session{db: db, access: a, scope: own, User: "sabot", Database: "sabot"}
+	s := &Session{db: db, access: a, scope: own, User: "sabot", Database: defaultDatabase}
 	s.Settings.SetUser(s.User)
 	return s
 }
@@ -223,8 +227,9 @@ type execution struct {
 	fetched  map[any]fetched
 	outdated bool // see fetch
 
-	schemas  map[*parser.Ident]string // of the names that have been resolved
-	inferred map[int]arrow.DataType   // the types of parameters by number; nil unless the statement is being prepared
+	resolved map[*parser.Ident][]string  // the full names of relations, by the first part as written
+	bound    map[*parser.Ident]boundName // likewise, for the names in the plain views of jobs
+	inferred map[int]arrow.DataType      // the types of parameters by number; nil unless the statement is being prepared
 }
 
 // begin starts a run of a statement. The caller must call admit first.

@@ -90,9 +90,7 @@ func (x *execution) admit() error {
 			return err
 		}
 	}
-	if err := x.dropDatabaseNames(); err != nil {
-		return err
-	}
+	x.dropDatabaseNames()
 	x.scope.types.Resolve(x.Tree)
 	for _, ref := range parser.NodesOf[*parser.FileRef](x.Tree) {
 		grant, err := x.access.grant(ref.URL)
@@ -194,10 +192,15 @@ func (x *execution) runLocked(ctx context.Context, out Output) (string, error) {
 		if n.Kind == "type" || n.Kind == "domain" {
 			return "DROP " + strings.ToUpper(n.Kind), x.dropTypes(n)
 		}
+		if n.Kind == "schema" {
+			return "", x.errNoDatabase()
+		}
 		if n.Kind == "index" {
 			return "DROP INDEX", x.dropIndexes(ctx, n)
 		}
 		return x.drop(n)
+	case *parser.Rename:
+		return "", problem(sqlstate.Unsupported, "ALTER is not supported here: it renames only what clients have created in a job")
 	case *parser.Insert:
 		rows, err := x.insert(ctx, n)
 		return fmt.Sprint("INSERT 0 ", rows), err

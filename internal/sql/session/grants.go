@@ -49,7 +49,11 @@ func (s *Session) namesOnlyGranted(schema string, query parser.Statement) bool {
 		if last > 0 {
 			in = table.Name[last-1].Normalized()
 		}
-		granted = granted && (in == "" || s.grants.Allows(in, table.Name[last].Normalized()))
+		if name := table.Name[last].Normalized(); last == 2 {
+			granted = granted && s.grants.AllowsView(table.Name[0].Normalized(), in, name)
+		} else {
+			granted = granted && (in == "" || s.grants.Allows(in, name))
+		}
 		return nil
 	})
 	return granted

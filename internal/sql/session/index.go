@@ -2,6 +2,7 @@ package session
 
 import (
 	"context"
+	"maps"
 	"slices"
 
 	"github.com/sabot-stream/sabot/arrow/sqlstate"
@@ -33,7 +34,7 @@ func (x *execution) createIndex(ctx context.Context, c *parser.CreateIndex) erro
 // dropIndexes refuses to drop the index of a job's view. Any other name has no index to drop.
 func (x *execution) dropIndexes(ctx context.Context, d *parser.Drop) error {
 	for _, name := range d.Names {
-		id, jobs := name[len(name)-1], append(x.Settings.SearchPath(), x.db.opt.Job)
+		id, jobs := name[len(name)-1], x.searchPath()
 		if len(name) > 1 {
 			jobs = []string{name[len(name)-2].Normalized()}
 		}
@@ -41,11 +42,11 @@ func (x *execution) dropIndexes(ctx context.Context, d *parser.Drop) error {
 			return slices.ContainsFunc(v.Indexes(), func(index *view.Index) bool { return index.Name == id.Normalized() })
 		}
 		for _, job := range jobs {
-			views, _, err := x.viewsOf(ctx, job)
+			c, err := x.catalogOf(ctx, job)
 			if err != nil {
 				return err
 			}
-			if slices.ContainsFunc(views, hasIndex) {
+			if c != nil && slices.ContainsFunc(slices.Collect(maps.Values(c.Views)), hasIndex) { // the user has no restrictions
 				return x.errorAt(&name[0], sqlstate.Unsupported, "%s.%s is in the bucket, which queries only read: "+
 					"remove its CREATE INDEX from the SQL of the job, and start the job again", job, id.Normalized())
 			}

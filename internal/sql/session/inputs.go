@@ -41,7 +41,7 @@ func (x *execution) watchJob(job string) {
 	db, commit := x.db, x.jobs.Commit(job)
 	x.watch(func(ctx context.Context) bool {
 		jobs := db.jobs()
-		_, _, err := jobs.Views(ctx, job)
+		_, err := jobs.Catalog(ctx, job)
 		return err != nil || jobs.Commit(job) != commit
 	})
 }

@@ -34,8 +34,8 @@ func (s *snapshot) FindType(matches func(arrow.DataType) bool) (found arrow.Data
 	if slices.ContainsFunc(named, search) {
 		return found, nil
 	}
-	all, err := s.listJobViews(s.ctx)
-	for _, v := range all {
+	all, err := s.listJobs(s.ctx)
+	for _, v := range all.Relations {
 		if search(v.Columns) {
 			break
 		}

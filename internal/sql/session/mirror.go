@@ -6,11 +6,9 @@ import (
 	"fmt"
 
 	"github.com/sabot-stream/sabot/arrow/sqlstate"
-	"github.com/sabot-stream/sabot/internal/expr/strfunc"
 	"github.com/sabot-stream/sabot/internal/parser"
 	"github.com/sabot-stream/sabot/internal/sql/algebra"
 	"github.com/sabot-stream/sabot/internal/sql/declared"
-	"github.com/sabot-stream/sabot/internal/sql/pgcatalog"
 	"github.com/sabot-stream/sabot/internal/sql/published"
 	"github.com/sabot-stream/sabot/view"
 )
@@ -53,38 +51,23 @@ func (s *snapshot) mirroredTable(name []parser.Ident) (*algebra.Table, error) {
 	return s.externalTable(t)
 }
 
-// listMirrored describes the tables of a job's mirrors without a destination. viewsOf must have opened the job.
-func (x *execution) listMirrored(job string) (all []pgcatalog.Relation) {
-	tables, _ := x.jobs.MirroredTables(job) // an unreadable job fails only the queries that name it
-	for _, t := range tables {
-		r := pgcatalog.Relation{Schema: job, Name: t.Name, Kind: "table", Columns: t.Schema, Key: t.Key}
-		for _, column := range t.Key {
-			r.NotNull = append(r.NotNull, t.Schema.FieldIndices(column)...)
-		}
-		all = append(all, r)
-	}
-	return all
-}
-
-func errNotAView(job string, t *view.MirroredTable) error {
-	return problem(sqlstate.WrongObjectType, "%s.%s is a table of a mirror, and this needs a materialized view: "+
-		"create one over the table", job, t.Name)
+func errNotAView(t *view.MirroredTable) error {
+	return problem(sqlstate.WrongObjectType, "%s is a table of a mirror, and this needs a materialized view: "+
+		"create one over the table", t.Name)
 }
 
 // tableOfMirror returns the rows that a job stores of a table in its database.
 func (x *execution) tableOfMirror(ctx context.Context, job string, t *view.MirroredTable) (*algebra.Table, error) {
 	if x.subscription != nil {
-		return nil, errNotAView(job, t)
+		return nil, errNotAView(t)
 	}
 	x.checkForFailure(ctx, job, t.Name)
 	explain := func(err error) error {
 		switch {
 		case errors.Is(err, view.ErrNotCaptured) && t.Problem != "":
-			return problem(outsideHistory, "the job cannot read table %s.%s: %s", job, t.Name, x.visibleCause(job, t.Problem))
+			return problem(outsideHistory, "the job cannot read table %s: %s", t.Name, x.visibleCause(job, t.Problem))
 		case errors.Is(err, view.ErrNotCaptured):
-			schema := strfunc.QuoteIdentifier(job)
-			return problem(outsideHistory, "%v: create one, as in CREATE MATERIALIZED VIEW %s.%s AS SELECT * FROM %[2]s.%[4]s",
-				err, schema, strfunc.QuoteIdentifier("all_"+t.Name), strfunc.QuoteIdentifier(t.Name))
+			return problem(outsideHistory, "%v: create a materialized view that selects them", err)
 		case errors.Is(err, view.ErrIncomplete):
 			return problem(sqlstate.SerializationFailure, "%v", err)
 		}

@@ -1,6 +1,7 @@
 package session
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"time"
@@ -18,10 +19,7 @@ import (
 func (s *snapshot) versioned(name []parser.Ident) (job string, m *view.Materialized, err error) {
 	found, err := s.findToRead(s.ctx, name)
 	s.check(0)
-	if found.table != nil {
-		return "", nil, errNotAView(found.job, found.table)
-	}
-	if found.view != nil || err != nil {
+	if err = cmp.Or(err, found.checkMaterialized()); found.view != nil || err != nil {
 		return found.job, found.view, err
 	}
 	r, err := s.lookup(name)

@@ -42,8 +42,8 @@ func QueryJob(ctx context.Context, q view.Query) (view.Answer, error) {
 
 // editFromPage runs statements that change the job as one transaction.
 func editFromPage(ctx context.Context, session *Session, statements []Statement) (view.Answer, error) {
-	errNoEdit := base.WithKind(base.Invalid, errors.New("only statements that create or drop materialized views, "+
-		"their indexes and their comments are allowed here, and the job needs SET client_views = true"))
+	errNoEdit := base.WithKind(base.Invalid, errors.New("only statements that create, rename or drop schemas, "+
+		"views, indexes and comments are allowed here, and the job needs SET client_views = true"))
 	out := &answerOutput{}
 	session.Warn = func(message string) { out.Warnings = append(out.Warnings, message) }
 	session.IsRemote = true // a build may outlast the request

@@ -10,6 +10,7 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/internal/control/fresh"
 	"github.com/sabot-stream/sabot/internal/parser"
+	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/view"
 )
@@ -22,15 +23,12 @@ const (
 // refresh runs REFRESH MATERIALIZED VIEW.
 func (x *execution) refresh(ctx context.Context, n *parser.Refresh) error {
 	return x.locked(ctx, func() error {
-		found, err := x.searchJobs(n.Name, func(job string) ([]*view.Materialized, bool, error) {
-			return x.viewsAfterSync(ctx, job, n.Name, fresh.Options{})
-		})
+		found, err := x.searchJobs(ctx, n.Name, x.afterSync(fresh.Options{}))
+		err = cmp.Or(err, found.checkMaterialized())
 		job, v := found.job, found.view
 		switch {
 		case err != nil:
 			return err
-		case found.table != nil:
-			return errNotAView(job, found.table)
 		case v == nil:
 			return x.refreshTemporary(ctx, n.Name)
 		case x.jobs.IsFixed(job):
@@ -61,23 +59,21 @@ func (x *execution) findToRead(ctx context.Context, name []parser.Ident) (jobRel
 	if !x.readsRows() || (!mustBeFresh && x.pinned == nil) {
 		return x.findInJobs(ctx, name)
 	}
-	found, err := x.searchJobs(name, func(job string) (views []*view.Materialized, exists bool, err error) {
-		if x.jobs.IsFixed(job) {
-			return x.viewsOf(ctx, job)
+	open := x.findIn
+	if mustBeFresh {
+		open = x.afterSync(fresh.Options{MaxStaleness: limit})
+	}
+	found, err := x.searchJobs(ctx, name, func(ctx context.Context, job string, find finder) (jobRelation, error) {
+		if !x.jobs.IsFixed(job) {
+			if found, err := open(ctx, job, find); found.named == nil {
+				return found, err
+			}
+			x.jobs.Fix(job)
+			delete(x.fetched, catalogOfJob(job))
 		}
-		if mustBeFresh {
-			views, exists, err = x.viewsAfterSync(ctx, job, name, fresh.Options{MaxStaleness: limit})
-		} else {
-			views, exists, err = x.viewsOf(ctx, job)
-		}
-		if err != nil || x.relationNamed(job, views, name[len(name)-1]) == (jobRelation{}) {
-			return views, exists, err
-		}
-		x.jobs.Fix(job)
-		delete(x.fetched, viewsOfJob(job))
-		return x.viewsOf(ctx, job)
+		return x.findIn(ctx, job, find)
 	})
-	if found == (jobRelation{}) || !mustBeFresh {
+	if found.named == nil || !mustBeFresh {
 		return found, err
 	}
 	x.watch(always) // a function commits nothing until a statement wakes it
@@ -85,7 +81,7 @@ func (x *execution) findToRead(ctx context.Context, name []parser.Ident) (jobRel
 		if err := x.checkFresh(found.job, found.view); err != nil {
 			return jobRelation{}, err
 		}
-	} else if outage := x.synced[found.job].Outage; outage != nil {
+	} else if outage := x.synced[found.job].Outage; outage != nil && found.table != nil {
 		return jobRelation{}, x.explainSync(found.job, outage, false)
 	}
 	return found, nil
@@ -100,74 +96,66 @@ func (x *execution) readsRows() bool {
 	return !x.isPreparing
 }
 
-// syncOfJob is the key under which viewsAfterSync notes the sync of a job.
+// syncOfJob is the key under which afterSync notes the sync of a job.
 type syncOfJob string
 
-// viewsAfterSync is like viewsOf, but first syncs the job if it has a visible relation with the
-// name. The caller holds the lock.
-func (x *execution) viewsAfterSync(ctx context.Context, job string, name []parser.Ident, o fresh.Options) (
-	_ []*view.Materialized, exists bool, _ error) {
-	if x.db.syncs == nil {
-		return nil, false, nil
-	}
-	// If the last sync has shown the view, the manifest need not be read both before and after this
-	// one.
-	id := name[len(name)-1]
-	if known, _ := x.jobs.Visible(job, x.db.syncs.Last(job)); viewNamed(known, id) == nil {
-		views, exists, err := x.viewsOf(ctx, job)
-		if err != nil || x.relationNamed(job, views, id) == (jobRelation{}) {
-			return views, exists, err
+// afterSync returns an opener that first syncs the job, if that has the relation.
+func (x *execution) afterSync(o fresh.Options) opener {
+	return func(ctx context.Context, job string, find finder) (jobRelation, error) {
+		if x.db.syncs == nil || job == "" {
+			return jobRelation{}, nil
 		}
+		// If the last sync has shown the view, the manifest need not be read both before and after this
+		// one.
+		last, _ := x.jobs.CatalogOf(job, x.db.syncs.Last(job))
+		if known, _ := find.in(last); known.named == nil {
+			if found, err := x.findIn(ctx, job, find); found.named == nil {
+				return found, err
+			}
+		}
+		finders := append(x.findersOfStatement(), find)
+		o.Awaits = func(r fresh.Result) string { return x.waitAmong(job, r, finders) }
+		_, err := fetch(x, syncOfJob(job), func() (struct{}, error) { return struct{}{}, x.syncJob(ctx, job, o) })
+		if errors.Is(err, objstore.ErrNotFound) { // the job has been removed since the last sync
+			return jobRelation{}, nil
+		}
+		if err != nil {
+			return jobRelation{}, err
+		}
+		return x.findIn(ctx, job, find)
 	}
-	names := x.namesIn(job, name)
-	o.Awaits = func(r fresh.Result) string { return x.waitAmong(job, r, names) }
-	_, err := fetch(x, syncOfJob(job), func() (struct{}, error) { return struct{}{}, x.syncJob(ctx, job, o) })
-	if errors.Is(err, objstore.ErrNotFound) { // the job has been removed since the last sync
-		return nil, false, nil
-	}
-	if err != nil {
-		return nil, false, err
-	}
-	return x.viewsOf(ctx, job)
 }
 
-// namesIn returns the names by which the statement may refer to relations of a job, also through
-// plain views. One commit must serve them all. The caller holds the lock.
-func (x *execution) namesIn(job string, first []parser.Ident) []parser.Ident {
-	names := []parser.Ident{first[len(first)-1]}
+// findersOfStatement covers the names of the statement, and those in the plain views of the DB that
+// it reads. One commit must serve them all. The caller holds the lock.
+func (x *execution) findersOfStatement() (finders []finder) {
 	seen := map[*relation]bool{}
 	for refs := parser.NodesOf[*parser.TableRef](x.Tree); len(refs) > 0; refs = refs[1:] {
-		name := refs[0].Name
-		if len(name) == 1 || name[len(name)-2].Normalized() == job {
-			names = append(names, name[len(name)-1])
-		}
-		if r, err := x.lookup(name); err == nil && r.view != nil && !seen[r] {
+		finders = append(finders, x.finderOf(refs[0].Name))
+		if r, err := x.lookup(refs[0].Name); err == nil && r.view != nil && !seen[r] {
 			seen[r] = true
 			refs = append(refs, parser.NodesOf[*parser.TableRef](r.view.Query)...)
 		}
 	}
-	return names
+	return finders
 }
 
-// waitAmong describes a build or an outage that holds up a relation with one of some names, or
-// returns "".
-func (x *execution) waitAmong(job string, synced fresh.Result, names []parser.Ident) string {
-	commit := synced.Commit
-	views, _ := x.jobs.Visible(job, commit) // viewsOf reports a damaged plan
-	for _, id := range names {
-		if v := viewNamed(views, id); v != nil {
-			if why := synced.DescribeWait(v); why != "" {
-				return why
-			}
-			continue
+// waitAmong describes a build or an outage that holds up one of some relations, or returns "".
+func (x *execution) waitAmong(job string, synced fresh.Result, finders []finder) string {
+	c, _ := x.jobs.CatalogOf(job, synced.Commit) // findIn reports a damaged plan
+	var targets []plan.Target
+	for _, find := range finders {
+		if found, _ := find.in(c); found.named != nil {
+			targets = append(targets, c.Expand(found.named.Target)...)
 		}
-		if synced.Outage == nil && !checkpoint.HasUnfinishedResults(commit.Manifest()) { // which saves listing the tables
-			continue
-		}
-		tables, _ := commit.MirroredTables()
-		if t := tableNamed(tables, id); t != nil && t.IsBeingRead() {
+	}
+	for _, target := range targets {
+		switch v, t := c.Views[target], c.Tables[target]; {
+		case v != nil && synced.DescribeWait(v) != "":
+			return synced.DescribeWait(v)
+		case t != nil && checkpoint.HasUnfinishedResults(synced.Commit.Manifest()) && t.IsBeingRead():
 			return fmt.Sprintf("table %s is being read for a view", t.Name)
-		} else if t != nil && synced.Outage != nil {
+		case t != nil && synced.Outage != nil:
 			return synced.DescribeOutage()
 		}
 	}
@@ -193,7 +181,7 @@ func (x *execution) syncJob(ctx context.Context, job string, o fresh.Options) er
 	}
 	synced.Commit = nil // An idle session must not keep it alive.
 	x.synced[job] = synced
-	delete(x.fetched, viewsOfJob(job))
+	delete(x.fetched, catalogOfJob(job))
 	return nil
 }
 

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/sabot-stream/sabot/arrow/sqlstate"
+	"github.com/sabot-stream/sabot/internal/control/clientview"
 	"github.com/sabot-stream/sabot/internal/expr/strfunc"
 	"github.com/sabot-stream/sabot/internal/parser"
 	"github.com/sabot-stream/sabot/internal/sql/pgcatalog"
@@ -14,7 +15,7 @@ import (
 
 // showTables lists the tables and views that the session may read.
 func (x *execution) showTables(ctx context.Context, s *parser.ShowTables, out Output) error {
-	var all []pgcatalog.Relation
+	var all pgcatalog.Listing
 	err := x.locked(ctx, func() (err error) {
 		if s.Schema != nil {
 			if err := x.checkSchema(ctx, s.Schema); err != nil {
@@ -28,7 +29,7 @@ func (x *execution) showTables(ctx context.Context, s *parser.ShowTables, out Ou
 		return err
 	}
 	var rows [][]string
-	for _, r := range all {
+	for _, r := range all.Relations {
 		if s.Schema == nil || s.Schema.Normalized() == r.Schema {
 			rows = append(rows, []string{r.Schema, r.Name, r.Kind})
 		}
@@ -37,18 +38,17 @@ func (x *execution) showTables(ctx context.Context, s *parser.ShowTables, out Ou
 	return writeStrings(out, []string{"schema", "name", "type"}, rows)
 }
 
-// checkSchema returns an error unless a schema is public or a visible job. The caller holds the lock.
+// checkSchema returns an error unless the user sees a schema. The caller holds the lock.
 func (x *execution) checkSchema(ctx context.Context, schema *parser.Ident) error {
-	const invalidSchemaName = "3F000"
 	switch schema.Normalized() {
 	case "public":
 		return nil
 	case "pg_catalog", "information_schema":
 		return x.errorAt(schema, sqlstate.Unsupported, "SHOW TABLES omits the system tables: query pg_class")
 	}
-	_, exists, err := x.viewsOf(ctx, schema.Normalized())
+	exists, err := x.hasSchema(ctx, schema.Normalized())
 	if err == nil && !exists {
-		return x.errorAt(schema, invalidSchemaName, "there is no schema %q", schema.Name)
+		return x.errorAt(schema, clientview.InvalidSchema, "there is no schema %q", schema.Name)
 	}
 	return err
 }
@@ -82,21 +82,22 @@ func (x *execution) findListed(ctx context.Context, name []parser.Ident) (
 	if err != nil {
 		return d, nil, err
 	}
-	if found.view != nil {
-		d.Schema, d.Name = found.job, found.view.Name
-	} else if found.table != nil {
-		d.Schema, d.Name = found.job, found.table.Name
-	} else {
-		if local, err = x.lookup(name); err != nil {
+	if found.named != nil {
+		c, err := x.catalogOf(ctx, found.job)
+		if err != nil {
 			return d, nil, err
 		}
-		d.Schema, d.Name = "public", local.name
+		return jobListing{x, c, found.job}.describe(ctx, found.named), nil, nil
 	}
+	if local, err = x.lookup(name); err != nil {
+		return d, nil, err
+	}
+	d.Schema, d.Name = "public", local.name
 	all, err := x.list(ctx)
 	if err != nil {
 		return d, nil, err
 	}
-	for _, r := range all {
+	for _, r := range all.Relations {
 		if r.Schema == d.Schema && r.Name == d.Name {
 			return r, local, nil
 		}

@@ -327,7 +327,7 @@ func (w *editWaiter) progress(job storedJob) string {
 func (w *editWaiter) awaited(job storedJob) []string {
 	views := slices.Clone(w.change.Awaited)
 	for _, s := range job.plan.Script {
-		if s.IsFromClient() && s.Client.Request == w.request.ID && s.Comment.Relation == "" {
+		if s.IsFromClient() && s.Client.Request == w.request.ID && (s.View != "" || s.Client.Index != "") {
 			views = append(views, s.Client.View)
 		}
 	}

@@ -2,6 +2,7 @@ package session
 
 import (
 	"context"
+	"slices"
 	"strings"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -22,7 +23,7 @@ func (s *snapshot) system() *pgcatalog.Catalog {
 	if s.pgCatalog == nil {
 		s.pgCatalog = &pgcatalog.Catalog{User: s.User, Database: s.Database, Settings: s.Settings,
 			ProcessID: s.ProcessID, Started: s.db.opened, Statement: s.Source, Names: s.namesTable, Kept: s.Kept,
-			Now: s.now, List: func() ([]pgcatalog.Relation, error) { return s.list(s.ctx) }}
+			Now: s.now, List: func() (pgcatalog.Listing, error) { return s.list(s.ctx) }}
 	}
 	return s.pgCatalog
 }
@@ -78,6 +79,9 @@ func (s *snapshot) systemTable(name []parser.Ident) (entry binder.Entry, found b
 		}
 		return entry, false, nil
 	}
+	if len(name) > 2 {
+		return entry, true, s.errOtherDatabase(name)
+	}
 	if v, ok := s.Tree.(*parser.CreateView); ok && v.Materialized {
 		return entry, true, problem(sqlstate.Unsupported, "a materialized view cannot read the system table %s", table)
 	}
@@ -94,7 +98,8 @@ func (s *snapshot) systemTable(name []parser.Ident) (entry binder.Entry, found b
 }
 
 // list describes all relations. The caller holds the lock.
-func (x *execution) list(ctx context.Context) (all []pgcatalog.Relation, err error) {
+func (x *execution) list(ctx context.Context) (pgcatalog.Listing, error) {
+	var all []pgcatalog.Relation
 	for _, r := range x.visibleRelations() {
 		d := r.describe()
 		d.Temporary = r.scope != &x.db.shared
@@ -102,20 +107,43 @@ func (x *execution) list(ctx context.Context) (all []pgcatalog.Relation, err err
 		if len(r.files) > 0 && !x.access.isOwner() { // a URL may have a password
 			d.Query, _ = withoutCredentials(d.Query) // it is empty after an error
 		}
+		if r.materialized != nil {
+			d.Query = x.visibleDefinition(d.Schema, d.Query)
+		}
 		all = append(all, d)
 	}
-	views, err := x.listJobViews(ctx)
-	all = append(all, views...)
-	for i, r := range all {
-		if r.Kind == "materialized view" {
-			all[i].Query = x.visibleDefinition(r.Schema, r.Query)
-		}
+	l, err := x.listJobs(ctx)
+	isTaken := map[[2]string]bool{} // a query finds the first relation of a name
+	l.Relations = slices.DeleteFunc(append(all, l.Relations...), func(r pgcatalog.Relation) bool {
+		name := [2]string{r.Schema, r.Name}
+		isHidden := isTaken[name]
+		isTaken[name] = true
+		return isHidden
+	})
+	return l, err
+}
+
+// inputs implements pgcatalog.Relation.Inputs.
+func (r *relation) inputs() (names [][2]string) {
+	var tables []*parser.TableRef
+	if r.view != nil {
+		tables = parser.TablesOf(r.view.Query)
+	} else if r.materialized != nil {
+		tables, _ = tablesIn(r.materialized.query)
 	}
-	return all, err
+	for _, table := range tables {
+		schema, last := "public", len(table.Name)-1
+		if last > 0 {
+			schema = table.Name[last-1].Normalized()
+		}
+		names = append(names, [2]string{schema, table.Name[last].Normalized()})
+	}
+	return names
 }
 
 func (r *relation) describe() pgcatalog.Relation {
-	d := pgcatalog.Relation{Schema: "public", Name: r.name, Kind: r.kind(), Columns: r.schema, Comments: r.comments}
+	d := pgcatalog.Relation{Schema: "public", Name: r.name, Kind: r.kind(), Columns: r.schema, Comments: r.comments,
+		Inputs: r.inputs}
 	switch t := r.table; {
 	case r.view != nil:
 		d.Query = r.view.Query.In(r.view.Source)
@@ -146,40 +174,37 @@ func (r *relation) describe() pgcatalog.Relation {
 }
 
 // dropDatabaseNames shortens each database.schema.table, as dbt writes it, to schema.table.
-func (x *execution) dropDatabaseNames() error {
+func (x *execution) dropDatabaseNames() {
 	if strings.Count(x.Tree.Pos().In(x.Source), ".") < 2 { // spares most lookups the walk
-		return nil
+		return
 	}
-	return parser.Walk(x.Tree, func(node parser.Statement, _ int) error {
-		ref, ok := node.(*parser.TableRef)
-		if !ok || len(ref.Name) != 3 {
-			return nil
+	for _, ref := range parser.NodesOf[*parser.TableRef](x.Tree) {
+		if len(ref.Name) == 3 && ref.Name[0].Normalized() == x.Database {
+			ref.Name = ref.Name[1:]
 		}
-		if name := ref.Name[0].Normalized(); name != x.Database {
-			return x.errorAt(ref, sqlstate.Unsupported, "the database of this session is %q, not %q: omit its name",
-				x.Database, name)
-		}
-		ref.Name = ref.Name[1:]
-		return nil
-	})
+	}
 }
 
-// pinSchemas adds its schema to each name that the statement has found along the search path, so
-// that a view means the same in every session.
+// pinSchemas adds its job and its schema to each name that the statement has resolved, so that a
+// view means the same in every session.
 func (x *execution) pinSchemas(q *parser.Query) {
-	_ = parser.Walk(q, func(node parser.Statement, _ int) error {
-		if ref, ok := node.(*parser.TableRef); ok && len(ref.Name) == 1 && x.schemas[&ref.Name[0]] != "" {
-			schema := plan.Identifier{Name: x.schemas[&ref.Name[0]], Quoted: true}
-			ref.Name = []parser.Ident{{Span: ref.Name[0].Span, Identifier: schema}, ref.Name[0]}
+	for _, ref := range parser.NodesOf[*parser.TableRef](q) {
+		full, id := x.resolved[&ref.Name[0]], ref.Name[len(ref.Name)-1]
+		if full == nil || len(ref.Name) == 3 || !strings.EqualFold(full[len(full)-1], id.Name) { // as in job."schema.view"
+			continue
 		}
-		return nil
-	})
+		var name []parser.Ident
+		for _, part := range full[:len(full)-1] {
+			name = append(name, parser.Ident{Span: ref.Name[0].Span, Identifier: plan.Identifier{Name: part, Quoted: true}})
+		}
+		ref.Name = append(name, id)
+	}
 }
 
-// foundIn records the schema of a name for pinSchemas.
-func (x *execution) foundIn(schema string, name []parser.Ident) {
-	if x.schemas == nil {
-		x.schemas = map[*parser.Ident]string{}
+// foundIn records the full form of a name for pinSchemas.
+func (x *execution) foundIn(name []parser.Ident, full ...string) {
+	if x.resolved == nil {
+		x.resolved = map[*parser.Ident][]string{}
 	}
-	x.schemas[&name[0]] = schema
+	x.resolved[&name[0]] = full
 }

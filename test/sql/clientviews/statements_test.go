@@ -71,7 +71,6 @@ func TestNamesAndSettings(t *testing.T) {
 	c.do("drop materialized view doubled")
 	c.hasViews("Odd name total")
 	c.do("create schema if not exists shop")
-	c.says("create schema if not exists other", "each schema is a job")
 }
 
 func TestRefusedStatementsChangeNothing(t *testing.T) {
@@ -95,9 +94,8 @@ func TestRefusedStatementsChangeNothing(t *testing.T) {
 		{"drop view if exists shop.big", "use DROP MATERIALIZED VIEW"},
 		{"drop table shop.missing", "job shop has no view"},
 		{"delete from shop.big", "only its job can change"},
-		{"create view shop.v as select 1", "only materialized views"},
 		{"create table shop.seed (id int)", "only materialized views"},
-		{"create view shop.v__dbt_tmp as select 1", "sabot init --dbt"},
+		{"create table shop.v__dbt_tmp as select 1", "sabot init --dbt"},
 		{"create materialized view shop.v as select " + strings.Repeat("1+", 3000) + "1", "error 54001"},
 	} {
 		c.says(x.statement, "error ", x.want)
@@ -267,7 +265,7 @@ func TestEditorOfThePage(t *testing.T) {
 		return err
 	}
 	const create = "create materialized view v as table orders; create index on v (who)"
-	mixed := create + "; create view w as table v"
+	mixed := create + "; create temporary view w as table v"
 	for _, err := range []error{ask(create, false), ask("select 1", true), ask(mixed, true)} {
 		if sabot.KindOf(err) != sabot.Invalid {
 			t.Errorf("got %v, want a refusal", err)

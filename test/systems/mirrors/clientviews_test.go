@@ -156,3 +156,37 @@ func mismatch(got, want string) string {
 	}
 	return fmt.Sprintf("got %q, want %q", got, want)
 }
+
+// Tables keep their schemas, and a new table or view changes the input of no statement.
+func TestViewsStayBoundToTheirTables(t *testing.T) {
+	db := servertest.StartPostgres(t).Database(t)
+	t.Parallel()
+	t.Cleanup(db.DropSlots)
+	db.Exec("create schema app", "create table app.t (id int primary key)", "insert into app.t values (1)",
+		"create table app.unread (id int primary key)")
+	r := newOnDemandRig(t, fmt.Sprintf("connector = 'postgres', url = '%s', create = true", db.URL))
+	r.more = "set client_views = true; create materialized view script as select a.id + b.id from t a, db.t b;"
+	r.run()
+	r.send(`set search_path = public, app; create view plain as table t; create view idle as table unread;
+		create materialized view direct as table t; create materialized view indirect as table plain`)
+	r.run()
+	if published := db.Rows("select tablename::text from pg_publication_tables"); len(published) != 1 {
+		t.Errorf("a plain view has no state, but the database publishes %q", published)
+	}
+	db.Exec("create table t (id int primary key)", "insert into t values (7)", "update app.t set id = 2",
+		"create table direct (id int primary key)")
+	r.send("create materialized view later as table t")
+	r.run()
+	const all = "select * from script, plain, direct, indirect, later, app.t"
+	r.expect(all, "4,2,2,2,7,2")
+	r.expect("select schemaname from pg_tables where tablename in ('t', 'direct')", "app public")
+	r.expect("table app.t", "2", "meters/app")
+	for _, grant := range []string{"meters.t", "public.t", "meters/app.t"} {
+		r.expectError("table public.t", "there is no table or view", grant)
+	}
+
+	r.expectError("create view app.t as select 0", "CREATE OR REPLACE")
+	r.send("create or replace materialized view app.t as select -id from app.t")
+	r.run()
+	r.expect(all, "4,2,2,2,7,-2")
+}

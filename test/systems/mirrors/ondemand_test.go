@@ -80,7 +80,8 @@ func (r *mirrorRig) expectRefused(view, phrase string) {
 }
 
 const listColumns = `select table_name || '.' || column_name from information_schema.columns
-	where table_schema = 'meters' and table_name in (select table_name from information_schema.tables
+	where table_schema not in ('pg_catalog', 'information_schema')
+	and table_name in (select table_name from information_schema.tables
 		where table_type = 'BASE TABLE')`
 
 // editOnDemand adds and drops views. expectCaptured checks what the job has set up in the database.
@@ -92,10 +93,11 @@ func editOnDemand(r *mirrorRig, exec func(...string), expectCaptured func(tables
 		"create table log (line text) /*! engine = MyISAM */") // neither server can identify its changes
 	r.runWith()
 	expectCaptured()
+	schema := r.ask("select schemaname from pg_tables where tablename = 'users'")
 	r.expect(listColumns, "log.line orders.cents orders.id orders.note orders.who users.id users.name")
-	r.expect(listColumns, "users.id users.name", "meters.users")
-	r.expectError("table meters.orders", "CREATE MATERIALIZED VIEW meters.all_orders AS SELECT * FROM meters.orders")
-	r.expectError("select count(*) from meters.orders", "no view reads table meters.orders")
+	r.expect(listColumns, "users.id users.name", "meters/"+schema+".users")
+	r.expectError("table meters.orders", "create a materialized view")
+	r.expectError("select count(*) from meters.orders", "no view reads table "+schema+".orders")
 	r.expectError("table meters.log", "alter table")
 	r.expectRefused("lines as table log", "alter table")
 	r.expectRefused("users as select 1 as n", "there is already a table")
@@ -166,8 +168,8 @@ func TestMirrorOnDemandInPostgres(t *testing.T) {
 	})
 
 	db.Exec("create schema old", "create table old.orders (id int primary key)", "insert into old.orders values (9)")
-	r.runWith(`ids as select id from meters."old.orders"`)
-	r.expect(`table meters.ids union all table meters."old.orders"`, "9 9")
+	r.runWith(`ids as select id from old.orders`)
+	r.expect(`table meters.ids union all table old.orders`, "9 9")
 
 	checkValuesOfAllTypes(r, db)
 
