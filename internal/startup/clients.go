@@ -176,7 +176,7 @@ func (e clientEdit) withRequests(outline *plan.Plan, a Attempt, intent Intent, l
 		if len(e.applied) > 0 {
 			// A refusal may depend on an earlier request, which the compiler may yet refuse.
 			isDependent := refusal != nil || len(change.Touched) == 0 || overlap(e.touched, change.Touched)
-			if a.oneRequest || isDependent || r.AllowStateLoss != e.applied[0].AllowStateLoss {
+			if a.oneRequest || change.Renames || isDependent || r.AllowStateLoss != e.applied[0].AllowStateLoss {
 				e.deferred = true
 				break
 			}
@@ -187,6 +187,7 @@ func (e clientEdit) withRequests(outline *plan.Plan, a Attempt, intent Intent, l
 			continue
 		}
 		e.accept(r, change)
+		a.oneRequest = a.oneRequest || change.Renames
 	}
 	return e
 }

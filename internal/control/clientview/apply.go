@@ -45,6 +45,7 @@ type Change struct {
 	Awaited []string   // Built, and the views that the request would have created if they did not exist
 	Retried []string   // the views that are built again even if their query is unchanged
 	Notices [][]string // for each statement
+	Renames bool       // a view has another name, which the undos of earlier requests do not know
 }
 
 // Apply returns the script after a request. It does no I/O, and binds no query. The error is a *plan.Refusal.
@@ -194,7 +195,8 @@ func (e *editor) createView(text string, c *parser.CreateView) *plan.Refusal {
 		e.notice("relation %q already exists, skipping", p.name)
 		s, changes = e.Script[i], false
 	case !c.Replace:
-		return refusal(sqlstate.DuplicateTable, at, "job %s already has a view %q: use CREATE OR REPLACE", e.Manifest.Job, view)
+		return refusal(sqlstate.DuplicateTable, at, "job %s already has a view %q: use CREATE OR REPLACE",
+			e.Manifest.Job, view)
 	default:
 		if changes, err = e.replaceView(i, s, c, readsSame(e.Script[i], inputs)); err != nil {
 			return err
@@ -249,7 +251,7 @@ func (e *editor) isDescribed(view string) bool {
 	return slices.ContainsFunc(e.Stored.Relations, func(r *plan.Relation) bool { return r.ID == id })
 }
 
-// rebuildReaders makes the request wait for the materialized views that compute a replaced plain view.
+// rebuildReaders makes the request wait for the materialized readers of a replaced plain view.
 func (e *editor) rebuildReaders(s plan.Statement, at int) *plan.Refusal {
 	view := s.Client.View
 	inputs := slices.Collect(maps.Values(s.Client.Bound.Targets()))

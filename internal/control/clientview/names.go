@@ -43,7 +43,8 @@ func (e *editor) spell(p place) string {
 
 func checkLength(id parser.Ident) *plan.Refusal {
 	if id.Name == "" || len(id.Name) > maxNameBytes {
-		return refusal(sqlstate.LimitExceeded, id.Start, "a name cannot be empty, and can have at most %d bytes", maxNameBytes)
+		return refusal(sqlstate.LimitExceeded, id.Start, "a name cannot be empty, and can have at most %d bytes",
+			maxNameBytes)
 	}
 	return nil
 }
@@ -100,7 +101,7 @@ func (e *editor) checkHidesNoTable(p place, at int, mayHide bool) *plan.Refusal 
 	schema := plan.Identifier{Name: cmp.Or(p.schema, e.Manifest.Job), Quoted: true}
 	switch table, _ := e.names().In(isTable, schema, plan.Identifier{Name: p.name, Quoted: true}); {
 	case table == nil:
-	case mayHide: // as if dbt has also built its models in the database
+	case mayHide: // dbt may also have built its models in the database
 		e.notice("the view %s hides the database's table of that name from later statements", e.spell(p))
 	default:
 		return refusal(sqlstate.DuplicateTable, at, "there is already a table %s in the database: choose another name, "+
@@ -149,7 +150,8 @@ func (e *editor) ownView(name []parser.Ident) (string, *plan.Refusal) {
 		return !r.IsMirrored() || (r.Kind == namespace.Table && slices.Contains(schemas, r.Schema))
 	}}
 	r, _ := e.names().Resolve(scope, parts) // only the names of mirrored tables can be ambiguous
-	switch at := name[0].Start; {
+	at := name[0].Start
+	switch {
 	case r == nil:
 		return "", refusal(sqlstate.UndefinedTable, at, "job %s has no view %q", e.Manifest.Job, parts[len(parts)-1].Name)
 	case r.IsMirrored():

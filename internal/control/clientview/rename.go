@@ -1,6 +1,7 @@
 package clientview
 
 import (
+	"maps"
 	"slices"
 
 	"github.com/sabot-stream/sabot/arrow/sqlstate"
@@ -83,6 +84,7 @@ func (e *editor) move(view string, to place, at int) *plan.Refusal {
 		return err
 	}
 	key := to.key()
+	e.Renames = true
 	moved := map[plan.Target]plan.Target{{Name: view}: {Name: key}}
 	for i, s := range e.Script {
 		if s.IsClientView() {
@@ -122,6 +124,10 @@ func (e *editor) checkMove(view string, to place, at int) *plan.Refusal {
 			return refusal(sqlstate.WrongState, at, "the view %q is being built: rename it afterwards", view)
 		}
 	}
+	if reader := e.formerReaderOf(view); reader != "" {
+		return refusal(sqlstate.WrongState, at, "the view %q is being replaced, and its earlier query reads %q: rename "+
+			"that afterwards", reader, view)
+	}
 	if to.key() == view && to != placeOf(e.Script[e.find(view)]) { // between public and the job's own schema
 		return e.checkHidesNoTable(to, at, false)
 	}
@@ -137,6 +143,20 @@ func (e *editor) checkMove(view string, to place, at int) *plan.Refusal {
 		}
 	}
 	return e.checkFree(to, at, false)
+}
+
+// formerReaderOf returns a view that would read another again if its build were undone, or "".
+func (e *editor) formerReaderOf(view string) string {
+	isBuilding := func(view string) bool { return Progress(e.Manifest, e.Stored, view) != "" }
+	for _, undo := range e.Stored.Undos {
+		for _, s := range undo.Before {
+			inputs := slices.Collect(maps.Values(s.Client.Bound.Targets()))
+			if slices.Contains(inputs, plan.Target{Name: view}) && slices.ContainsFunc(undo.Built, isBuilding) {
+				return s.Client.View
+			}
+		}
+	}
+	return ""
 }
 
 // respell returns the text of a statement with the current names of its view and its index. Only
