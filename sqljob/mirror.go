@@ -72,6 +72,9 @@ func (c catalog) mirroredTable(mirrorName string, table connectors.TableName) (*
 	if err != nil {
 		return nil, err
 	}
+	if spec.Schema != table.Schema || spec.Table != table.Table { // A bound name never passes to one in another case.
+		return nil, fmt.Errorf("mirror %q has no table %q", mirrorName, table.String())
+	}
 	reader := c.binding[len(c.binding)-1]
 	r := &relation{name: mirrorName + "-" + spec.Schema + "-" + spec.Table, source: reader.source, offset: reader.offset}
 	r.follows = plan.TableName{Mirrored: *spec}

@@ -44,7 +44,8 @@ func (c *compiler) storeBindings() {
 	if len(c.Outline.Omitted) > 0 { // a failed view will need its names again
 		maps.Copy(bound, c.names.earlier)
 	}
-	if maps.Copy(bound, c.names.bound); len(bound) > 0 {
+	maps.Copy(bound, c.names.bound)
+	if len(bound) > 0 {
 		c.Plan.Bound = plan.BindingsOf(bound)
 	}
 	c.Plan.Script = slices.Clone(c.Plan.Script)
@@ -183,7 +184,7 @@ func (c catalog) relationOf(t plan.Target) (*relation, error) {
 	return c.script.lookup([]parser.Ident{quoted(t.Name)})
 }
 
-// followedView returns the view of another job in the same bucket, as a table with the connector view.
+// followedView returns the view of another job, as a table with the connector view.
 func (c catalog) followedView(job, view string) (_ *relation, err error) {
 	reader := c.binding[len(c.binding)-1]
 	r := &relation{name: job + "-" + view, source: reader.source, offset: reader.offset}

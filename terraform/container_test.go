@@ -35,7 +35,7 @@ func TestContainerOnECS(t *testing.T) {
 		return k, "postgres://ann:sesame@" + addr + "/shop?sslmode=verify-full&sslrootcert=" + root
 	}
 	old, url := startHealthy()
-	old.awaitAnswer(url, `\dt shop.*`, "shop|orders")
+	old.awaitAnswer(url, `\dt`, "public|orders")
 	old.awaitAnswer(url, "create materialized view shop.n as select count(*) from shop.orders", "CREATE")
 	checkAlarms(old.process, all, "shop")
 	old.wait("the metric of the slot", func() bool {

@@ -196,15 +196,15 @@ func (c initCmd) addDbtMacros(w io.Writer) error {
 	}
 	_, err = fmt.Fprintf(w, `created %s
 
-In profiles.yml, point an output at the SQL server. Its schema is a job with SET client_views = true:
+In profiles.yml, point an output at the SQL server. Its database is a job with SET client_views = true:
 
     type: postgres
     host: localhost
     port: 5433
     user: dbt
     password: ""
-    dbname: sabot
-    schema: JOB
+    dbname: JOB
+    schema: analytics
     threads: 8
 `, filepath.Join(c.Dir, name))
 	return err

@@ -148,7 +148,7 @@ func followInit(t *testing.T, variable, url string, exec func(...string)) {
 		t.Fatal(err)
 	}
 	defer j.client.Close(t.Context())
-	j.expect("select tablename from pg_tables where schemaname = 'shop'", "log orders users")
+	j.expect("select relname from pg_stat_user_tables where pg_table_is_visible(relid)", "log orders users")
 
 	steps := regexp.MustCompile(`psql .* -c '([A-Z].*)'`).FindAllStringSubmatch(printed, -1)
 	j.expect(steps[0][1], "")
@@ -171,13 +171,12 @@ func followInit(t *testing.T, variable, url string, exec func(...string)) {
 		}
 	}
 
-	j.expectError("create materialized view total as select 1", "write CREATE MATERIALIZED VIEW job.name")
+	j.expect("create materialized view total as select 1; table public.total", "1")
 
 	// The error for a table that is not captured has the remedy.
-	_, remedy, _ := strings.Cut(j.ask("table shop.users"), "as in ")
-	j.expect(strings.TrimSuffix(remedy, " (SQLSTATE 55000)")+"; commit; table shop.users", "1,ada")
+	j.expectError("table shop.users", "create a materialized view")
+	j.expect("create materialized view all_users as table users; table shop.users", "1,ada")
 	j.expectError("create materialized view shop.lines as table log", "alter table")
-	j.expectError("create materialized view shop.orders as select 1", "would read this view instead")
 
 	// A dropped table fails only the views that read it.
 	exec("drop table users", "insert into orders values (4, 'new', 1)")
@@ -186,7 +185,7 @@ func followInit(t *testing.T, variable, url string, exec func(...string)) {
 	j.expect(steps[1][1], "new,2,6 paid,2,17")
 
 	j.expect("drop materialized view shop.all_users, shop.orders_by_status", "")
-	j.expectError("select id from shop.orders", "no view reads table shop.orders")
+	j.expectError("select id from shop.orders", "no view reads table")
 	says(t, 0, []string{"stop", "shop"})
 	if <-code != 0 {
 		t.Errorf("the job has failed:\n%s", j.log())

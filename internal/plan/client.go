@@ -15,7 +15,7 @@ func (n *Node) TakesRequests() bool { return n.Source != nil && n.Source.Request
 // TakesRequests reports whether clients may add views to the job.
 func (p *Plan) TakesRequests() bool { return slices.ContainsFunc(p.Nodes, (*Node).TakesRequests) }
 
-// Client describes a statement that a client has added to a job: a schema, a view, an index or a comment.
+// Client describes a schema, a view, an index or a comment that a client has added to a job.
 type Client struct {
 	Request  string `json:"request"`           // the id of the request that carried it
 	Position int    `json:"position,omitzero"` // among the statements of that request, from 0

@@ -180,8 +180,13 @@ func (c *Catalog) SearchPath(path []string) []string {
 // Otherwise it is the name by which the client knows the database, and is ignored.
 func (c *Catalog) Resolve(s Scope, name []plan.Identifier) (*Relation, error) {
 	id := name[len(name)-1]
+	keyed := c.Find(plan.Target{Name: id.Name})
 	if len(name) == 1 {
-		return c.search(s, c.SearchPath(s.Path), id)
+		r, err := c.search(s, c.SearchPath(s.Path), id)
+		if r == nil && err == nil && slices.Contains(s.Path, c.Job) && s.sees(keyed) { // as from the job's page
+			return keyed, nil
+		}
+		return r, err
 	}
 	if len(name) > 3 {
 		return nil, nil
@@ -197,7 +202,6 @@ func (c *Catalog) Resolve(s Scope, name []plan.Identifier) (*Relation, error) {
 	if r, err := c.In(s, schema, id); r != nil || err != nil {
 		return r, err
 	}
-	keyed := c.Find(plan.Target{Name: id.Name})
 	switch {
 	case schema.Name == c.Job && s.sees(keyed):
 		return keyed, nil

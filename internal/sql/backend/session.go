@@ -109,7 +109,8 @@ func (s *Session) Exec(ctx context.Context, st session.Statement, out session.Ou
 // ExecInQuery is like Exec for one statement of a query that may have several. rest has the later
 // ones. Outside a block, consecutive statements that change a job form one edit. It takes effect
 // before the next statement that could read it.
-func (s *Session) ExecInQuery(ctx context.Context, st session.Statement, rest []session.Statement, out session.Output) error {
+func (s *Session) ExecInQuery(ctx context.Context, st session.Statement, rest []session.Statement,
+	out session.Output) error {
 	isWaiting := s.DeferredEdits() != session.Edits{}
 	if s.inBlock() || !(isWaiting || (session.MayEdit(st) && continuesEdit(rest))) {
 		return s.Exec(ctx, st, out)

@@ -85,5 +85,5 @@ func TestResultsNameTheirTable(t *testing.T) {
 		t.Fatal(err)
 	}
 	expect(t, c, fmt.Sprintf("select attrelid::regclass, attname from pg_attribute where attrelid = %d and attnum = %d",
-		d.Fields[0].TableOID, d.Fields[0].TableAttributeNumber), "shop.notes note")
+		d.Fields[0].TableOID, d.Fields[0].TableAttributeNumber), "notes note")
 }

@@ -57,6 +57,11 @@ func startTwins(t *testing.T) twins {
 	if err != nil {
 		t.Fatal(err)
 	}
+	// As the only job, shop would be on the default search path, unlike the schema in Postgres.
+	other := sqljob.Parse("other.sql", "set client_views = true", nil)
+	if _, err := run.Run(t.Context(), other, run.Options{Store: bucket, UntilIdle: true}); err != nil {
+		t.Fatal(err)
+	}
 	db := session.Open(session.Options{Bucket: bucket, Memory: 64 << 20, Timeout: time.Minute})
 	if err := db.Session().Run(t.Context(), "public.sql", stage+public, session.CSV(io.Discard)); err != nil {
 		t.Fatal(err)

@@ -107,7 +107,8 @@ func (s *snapshot) Relation(name []parser.Ident) (binder.Entry, error) {
 		}
 	}
 	if found, err := s.findToRead(s.ctx, name); found.named != nil || err != nil {
-		if s.check(0); err != nil {
+		s.check(0)
+		if err != nil {
 			return binder.Entry{}, err
 		}
 		return s.entryOf(found)

@@ -19,8 +19,8 @@ import (
 	"github.com/sabot-stream/sabot/view"
 )
 
-// A statement about a view or a schema of a job edits that job. The session checks it as far as it can,
-// and then passes its text to the job; see package clientview.
+// A statement about a view or a schema of a job edits that job. The session checks it as far as it
+// can, and then passes its text to the job; see package clientview.
 
 // jobEdit holds the statements of one request.
 type jobEdit struct {
@@ -197,7 +197,7 @@ func (x *execution) checkWritesNoJob(ctx context.Context) error {
 		kind = "materialized view"
 	}
 	switch {
-	case r == nil && isDrop && drop.IfExists:
+	case isDrop && drop.IfExists && (r == nil || r.Schema != name[len(name)-2].Normalized()):
 		return nil
 	case r == nil:
 		return x.at(&name[0], err)
@@ -208,7 +208,8 @@ func (x *execution) checkWritesNoJob(ctx context.Context) error {
 		return x.errorAt(&name[0], sqlstate.WrongObjectType, "%s.%s is a %s: use DROP %s", r.Schema, r.Name, kind,
 			strings.ToUpper(kind))
 	}
-	return x.errorAt(&name[0], sqlstate.WrongObjectType, "%s.%s is a %s, which only its job can change", r.Schema, r.Name, kind)
+	return x.errorAt(&name[0], sqlstate.WrongObjectType, "%s.%s is a %s, which only its job can change",
+		r.Schema, r.Name, kind)
 }
 
 // MayEdit reports whether a statement is of a kind that can change a job.
@@ -217,8 +218,8 @@ func MayEdit(st Statement) bool {
 	return name != nil
 }
 
-// targetOf returns the name of the object that a statement creates, changes or drops, and its command tag. It
-// returns nil for any other statement.
+// targetOf returns the name of the object that a statement creates, changes or drops, and its
+// command tag. It returns nil for any other statement.
 func targetOf(tree parser.Statement) (name []parser.Ident, tag string) {
 	switch n := tree.(type) {
 	case *parser.CreateView:
@@ -313,7 +314,7 @@ func (x *execution) followedViews(ctx context.Context, edited *published.Catalog
 			continue
 		}
 		// The job ignores the name of a database, and would read its own relation.
-		if other, err := otherJob(name[0]); x.mayPass(ctx, err) {
+		if other, err := otherJob(name[0]); x.isTemporary(ctx, err) {
 			return "", err
 		} else if other != nil && other.Job != schema {
 			return "", x.errorAt(table, sqlstate.Unsupported, "a view can read only the materialized views of another "+

@@ -24,7 +24,7 @@ func (x *execution) findEditedJob(ctx context.Context, name []parser.Ident) (*pu
 		}
 	}
 	created, creates := x.Tree.(*parser.CreateView)
-	// Only the owner can create a durable object in the DB. Any session may have a temporary one there.
+	// Only the owner can create a durable object in the DB. Any session may have a temporary one.
 	isOfDB := (creates && x.access.isOwner()) || (!creates && x.isLocal(name))
 	if len(name) > 1 {
 		schema := name[len(name)-2].Normalized()

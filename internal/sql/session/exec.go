@@ -200,7 +200,8 @@ func (x *execution) runLocked(ctx context.Context, out Output) (string, error) {
 		}
 		return x.drop(n)
 	case *parser.Rename:
-		return "", problem(sqlstate.Unsupported, "ALTER is not supported here: it renames only what clients have created in a job")
+		return "", problem(sqlstate.Unsupported, "ALTER is not supported here: it renames only what clients have "+
+			"created in a job")
 	case *parser.Insert:
 		rows, err := x.insert(ctx, n)
 		return fmt.Sprint("INSERT 0 ", rows), err

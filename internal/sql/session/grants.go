@@ -49,7 +49,8 @@ func (s *Session) namesOnlyGranted(schema string, query parser.Statement) bool {
 		if last > 0 {
 			in = table.Name[last-1].Normalized()
 		}
-		if name := table.Name[last].Normalized(); last == 2 {
+		name := table.Name[last].Normalized()
+		if last == 2 {
 			granted = granted && s.grants.AllowsView(table.Name[0].Normalized(), in, name)
 		} else {
 			granted = granted && (in == "" || s.grants.Allows(in, name))

@@ -46,7 +46,7 @@ func (x *execution) dropIndexes(ctx context.Context, d *parser.Drop) error {
 			if err != nil {
 				return err
 			}
-			if c != nil && slices.ContainsFunc(slices.Collect(maps.Values(c.Views)), hasIndex) { // the user has no restrictions
+			if c != nil && slices.ContainsFunc(slices.Collect(maps.Values(c.Views)), hasIndex) {
 				return x.errorAt(&name[0], sqlstate.Unsupported, "%s.%s is in the bucket, which queries only read: "+
 					"remove its CREATE INDEX from the SQL of the job, and start the job again", job, id.Normalized())
 			}

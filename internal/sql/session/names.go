@@ -36,7 +36,7 @@ func (x *execution) knownDatabase(ctx context.Context) (string, error) {
 	}
 	if !x.chosen.hasProbed && x.Database != defaultDatabase {
 		c, err := x.catalogOf(ctx, x.Database)
-		if x.mayPass(ctx, err) {
+		if x.isTemporary(ctx, err) {
 			return "", err
 		}
 		x.chosen.hasProbed = true
@@ -47,8 +47,8 @@ func (x *execution) knownDatabase(ctx context.Context) (string, error) {
 	return cmp.Or(x.chosen.job, x.db.opt.DefaultJob), nil
 }
 
-// mayPass reports whether another attempt may not have an error, which may be nil.
-func (x *execution) mayPass(ctx context.Context, err error) bool {
+// isTemporary reports whether another attempt might succeed after an error, which may be nil.
+func (x *execution) isTemporary(ctx context.Context, err error) bool {
 	return err != nil && (x.outdated || ctx.Err() != nil || objstore.IsTransient(err))
 }
 
@@ -61,7 +61,7 @@ func (x *execution) database(ctx context.Context) (string, error) {
 	}
 	jobs, err := x.jobNames(ctx)
 	switch {
-	case x.mayPass(ctx, err): // Without the permission to list, the session has no database.
+	case x.isTemporary(ctx, err): // Without the permission to list, the session has no database.
 		return "", err
 	case slices.Contains(jobs, x.Database):
 		x.chosen.job = x.Database
@@ -179,8 +179,8 @@ func (x *execution) searchJobs(ctx context.Context, name []parser.Ident, open op
 	if bound, ok := x.bound[&name[0]]; ok {
 		return bound.open(ctx, open)
 	}
-	if len(name) == 3 && name[0].Normalized() == x.Database && !x.isJob(ctx, x.Database) { // as in REFRESH, whose name is no parser.TableRef
-		name = name[1:]
+	if len(name) == 3 && name[0].Normalized() == x.Database && !x.isJob(ctx, x.Database) {
+		name = name[1:] // dropDatabaseNames misses that of REFRESH, for example
 	}
 	switch {
 	case len(name) == 3:
@@ -277,7 +277,8 @@ func (x *execution) searchOtherDatabase(ctx context.Context, name []parser.Ident
 	if err != nil {
 		return jobRelation{}, err
 	}
-	if found, err := open(ctx, job, x.finderOf(name)); err != nil || (found.named != nil && found.named.Target.Mirror == first) {
+	found, err := open(ctx, job, x.finderOf(name))
+	if err != nil || (found.named != nil && found.named.Target.Mirror == first) {
 		return found, err
 	}
 	return jobRelation{}, x.errOtherDatabase(name)
@@ -301,7 +302,8 @@ func (x *execution) explainMissing(ctx context.Context, job string, name []parse
 		schema = name[len(name)-2].Normalized()
 	}
 	for _, r := range c.Listed() {
-		if all = append(all, r.Name); !r.IsMirrored() {
+		all = append(all, r.Name)
+		if !r.IsMirrored() {
 			views = append(views, r.Target.Name)
 		}
 	}

@@ -105,8 +105,8 @@ func (x *execution) afterSync(o fresh.Options) opener {
 		if x.db.syncs == nil || job == "" {
 			return jobRelation{}, nil
 		}
-		// If the last sync has shown the view, the manifest need not be read both before and after this
-		// one.
+		// If the last sync has shown the view, the manifest need not be read both before and after
+		// this one.
 		last, _ := x.jobs.CatalogOf(job, x.db.syncs.Last(job))
 		if known, _ := find.in(last); known.named == nil {
 			if found, err := x.findIn(ctx, job, find); found.named == nil {

@@ -92,6 +92,7 @@ func TestRefusedStatementsChangeNothing(t *testing.T) {
 		{"comment on column shop.big.missing is ''", "error 42703"},
 		{"set datestyle = 'ISO, DMY'; create materialized view shop.v as select date '01/02/2020'", "RESET datestyle"},
 		{"drop view if exists shop.big", "use DROP MATERIALIZED VIEW"},
+		{"drop table shop.big", "use DROP MATERIALIZED VIEW"},
 		{"drop table shop.missing", "job shop has no view"},
 		{"delete from shop.big", "only its job can change"},
 		{"create table shop.seed (id int)", "only materialized views"},
