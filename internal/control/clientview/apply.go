@@ -177,6 +177,9 @@ func (e *editor) createView(text string, c *parser.CreateView) *plan.Refusal {
 	}
 	view, at := p.key(), c.Name[0].Start
 	inputs := e.resolve(view, c.Query)
+	if err := e.checkFollowed(inputs, at); err != nil {
+		return err
+	}
 	s := e.statement(text, view)
 	s.Query = c.Query.In(text)
 	s.Client.In = p.schema

@@ -2,6 +2,7 @@ package clientview
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"strings"
 
@@ -212,6 +213,39 @@ func bindClientViews(inputs map[plan.NameList]*namespace.Relation) plan.Bindings
 		}
 	}
 	return plan.BindingsOf(targets)
+}
+
+// FollowedThrough returns the views of other jobs that a query reads through the plain views among
+// its inputs. An input may be nil.
+func FollowedThrough(names *namespace.Catalog, inputs ...*namespace.Relation) (followed []plan.Target) {
+	seen := map[*namespace.Relation]bool{}
+	for queue := slices.Clone(inputs); len(queue) > 0; queue = queue[1:] {
+		view := queue[0]
+		if view == nil || view.Kind != namespace.PlainView || seen[view] {
+			continue
+		}
+		seen[view] = true
+		targets := view.Statement.Client.Bound.Targets()
+		for _, name := range slices.Sorted(maps.Keys(targets)) {
+			if t := targets[name]; t.Job != "" {
+				followed = append(followed, t)
+			} else {
+				queue = append(queue, names.Find(t))
+			}
+		}
+	}
+	return followed
+}
+
+// checkFollowed keeps a statement from borrowing the grants of the author of a plain view.
+func (e *editor) checkFollowed(inputs map[plan.NameList]*namespace.Relation, at int) *plan.Refusal {
+	for _, t := range FollowedThrough(e.names(), slices.Collect(maps.Values(inputs))...) {
+		if !e.origin.MayFollow(t.Job, t.Name) {
+			return refusal(sqlstate.InsufficientPrivilege, at, "permission denied: the query reads a plain view over "+
+				"the view of another job, and needs a grant for that too")
+		}
+	}
+	return nil
 }
 
 // readsSame reports whether a stored statement is bound to the relations that its names denote now.

@@ -321,5 +321,25 @@ func (x *execution) followedViews(ctx context.Context, edited *published.Catalog
 				"job: write %s.%q", other.Job, namespace.Key(schema, view))
 		}
 	}
+	return x.withInlinedFollows(ctx, follows, own)
+}
+
+// withInlinedFollows adds the granted views of other jobs that plain views lead to.
+func (x *execution) withInlinedFollows(ctx context.Context, follows string, own *namespace.Catalog) (string, error) {
+	var inputs []*namespace.Relation
+	scope := namespace.Scope{Path: append(x.Settings.SearchPath(), own.Job)}
+	for _, table := range parser.NodesOf[*parser.TableRef](x.Tree) {
+		r, _ := own.Resolve(scope, parser.Identifiers(table.Name)) // The job reports an ambiguous name.
+		inputs = append(inputs, r)
+	}
+	for _, t := range clientview.FollowedThrough(own, inputs...) {
+		other, err := x.jobs.Catalog(ctx, t.Job)
+		if err != nil {
+			return "", err
+		}
+		if other != nil && other.IsGranted(plan.Target{Name: t.Name}) {
+			follows = plan.WithFollowed(follows, t.Job, t.Name)
+		}
+	}
 	return follows, nil
 }

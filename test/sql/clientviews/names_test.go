@@ -209,3 +209,19 @@ func TestQueryIsOneEdit(t *testing.T) {
 	}
 	c.hasViews("big by_who")
 }
+
+func TestPlainViewLendsNoGrants(t *testing.T) {
+	tier.Integration(t)
+	s := startShop(t, takesViews)
+	const hr = "create materialized view pay with (history = '1h') as select 3 as n"
+	if _, err := run.Run(t.Context(), sqljob.Parse("hr.sql", hr, nil), run.Options{Store: s.store.Bucket}); err != nil {
+		t.Fatal(err)
+	}
+	trusted, other := s.connect("create:shop", "hr.pay"), s.connect("create:shop")
+	trusted.do("create view shop.direct as table hr.pay; create view shop.indirect as table direct")
+	const steal = "create materialized view shop.copied as table indirect"
+	other.says("table shop.indirect", "error ")
+	other.says(steal, "error 42501")
+	other.says("create view shop.mine as table direct", "error 42501")
+	trusted.want(steal+"; table shop.copied", "3")
+}
