@@ -18,6 +18,43 @@ func (x *execution) findEditedJob(ctx context.Context, name []parser.Ident) (*pu
 	if concernsSchema(x.Tree) {
 		return x.jobOfSchemaStatement(ctx)
 	}
+	names := [][]parser.Ident{name}
+	if d, ok := x.Tree.(*parser.Drop); ok && d.IfExists { // The first one may be missing.
+		names = d.Names
+	}
+	for _, name := range names {
+		if c, err := x.jobOfRelation(ctx, name); c != nil || err != nil || x.isLocal(name) {
+			return c, cmp.Or(err, x.checkDatabaseNames(c))
+		}
+	}
+	return nil, nil
+}
+
+// checkDatabaseNames refuses to drop or rename a relation of another database than the edited job,
+// which may be nil. The job ignores that part of a name, and would change its own relation.
+func (x *execution) checkDatabaseNames(edited *published.Catalog) error {
+	var names [][]parser.Ident
+	switch n := x.Tree.(type) {
+	case *parser.Drop:
+		names = n.Names
+	case *parser.Rename:
+		names = append(names, n.Name)
+	}
+	for _, name := range names {
+		if edited == nil || len(name) != 3 || name[0].Normalized() == edited.Job || name[1].Normalized() == edited.Job {
+			continue
+		}
+		isAlias := name[0].Normalized() == x.Database && x.chosen.job != x.Database // of the default job
+		if !isAlias {
+			return x.errorAt(&name[0], sqlstate.Unsupported, "a statement or a transaction can change only one job, "+
+				"and this one changes %s", edited.Job)
+		}
+	}
+	return nil
+}
+
+// jobOfRelation is findEditedJob for one name of a view or an index.
+func (x *execution) jobOfRelation(ctx context.Context, name []parser.Ident) (*published.Catalog, error) {
 	if len(name) == 3 && name[0].Normalized() != x.Database {
 		if c, err := x.catalogOf(ctx, name[0].Normalized()); c != nil || err != nil {
 			return c, err

@@ -225,3 +225,14 @@ func TestPlainViewLendsNoGrants(t *testing.T) {
 	other.says("create view shop.mine as table direct", "error 42501")
 	trusted.want(steal+"; table shop.copied", "3")
 }
+
+func TestDropHeedsAllOfItsNames(t *testing.T) {
+	tier.Integration(t)
+	c := startShop(t, takesViews).connect()
+	c.do("begin; create view a as select 1; create view b as select 2; commit")
+	c.says("drop view a, staging.public.b", "error 0A000")
+	c.says("alter view staging.public.a rename to c", "error 0A000")
+	c.says("drop view if exists missing, a", "skipping")
+	c.want(listRelations, "public.b*")
+	c.do("drop view sabot.public.b")
+}
