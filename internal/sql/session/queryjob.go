@@ -18,6 +18,10 @@ func QueryJob(ctx context.Context, q view.Query) (view.Answer, error) {
 	db := Open(Options{Bucket: q.Bucket, Job: q.Job, Memory: q.Memory})
 	defer db.Close()
 	session := db.ClientSession()
+	// The page shows views without their schemas, and a table in public may have the same name.
+	if err := session.Settings.Set("search_path", q.Job, "public"); err != nil {
+		return view.Answer{}, err
+	}
 	statements, err := session.Parse(ctx, "query", q.Text)
 	if err != nil {
 		return view.Answer{}, base.WithKind(base.Invalid, err)

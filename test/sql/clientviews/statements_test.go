@@ -276,4 +276,5 @@ func TestEditorOfThePage(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.connect().want("select count(*) from shop.v", "3")
+	s.connect().hasViews("v") // The job's own schema comes first, so no table can hide its views.
 }
