@@ -21,6 +21,7 @@ const (
 	maxViews          = 1000
 	maxIndexes        = 32 // of one view
 	maxStatements     = 5000
+	maxMoves          = 2 * maxViews // in one request; each takes a pass over the script
 	maxStatementBytes = 256 << 10
 	maxScriptBytes    = 16 << 20
 	maxNameBytes      = 255
@@ -112,6 +113,7 @@ type editor struct {
 	request request.Request
 	origin  plan.Client        // of the current statement
 	catalog *namespace.Catalog // see names; nil until it is needed
+	moves   int                // see maxMoves
 }
 
 func (e *editor) apply(text string) *plan.Refusal {

@@ -80,6 +80,9 @@ func (e *editor) renameIndex(n *parser.Rename) *plan.Refusal {
 
 // move gives a view another place, together with its indexes and comments.
 func (e *editor) move(view string, to place, at int) *plan.Refusal {
+	if e.moves++; e.moves > maxMoves { // One ALTER SCHEMA may move all views.
+		return refusal(sqlstate.LimitExceeded, at, "a transaction can rename at most %d views", maxMoves)
+	}
 	if err := e.checkMove(view, to, at); err != nil {
 		return err
 	}

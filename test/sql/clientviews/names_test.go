@@ -5,6 +5,10 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/control/clientview"
+	"github.com/sabot-stream/sabot/internal/control/request"
+	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/sql/session"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/run"
@@ -235,4 +239,18 @@ func TestDropHeedsAllOfItsNames(t *testing.T) {
 	c.says("drop view if exists missing, a", "skipping")
 	c.want(listRelations, "public.b*")
 	c.do("drop view sabot.public.b")
+}
+
+// The job does not process rows while it applies a request.
+func TestRenamesOfARequestAreLimited(t *testing.T) {
+	r := request.Request{ID: "many"}
+	script := "create schema a;create view a.v as select 1;create view a.w as select 1" +
+		strings.Repeat(";alter schema a rename to b;alter schema b rename to a", 501)
+	for text := range strings.SplitSeq(script, ";") {
+		r.Statements = append(r.Statements, request.Statement{Text: text})
+	}
+	_, err := clientview.Apply(clientview.Job{Stored: &plan.Plan{}, Manifest: &pb.Manifest{Job: "shop"}}, r)
+	if err == nil || !strings.Contains(err.Error(), "can rename at most") {
+		t.Errorf("got %v, want a refusal", err)
+	}
 }
