@@ -170,7 +170,7 @@ func (x *execution) runLocked(ctx context.Context, out Output) (string, error) {
 	if _, reads := x.Tree.(*parser.Explain); !reads && x.grants != nil {
 		return "", problem(sqlstate.InsufficientPrivilege, "permission denied: the user %q can only read", x.User)
 	}
-	if err := x.requireTemporary(); err != nil {
+	if err := x.requireTemporary(ctx); err != nil {
 		return "", err
 	}
 	switch n := x.Tree.(type) {

@@ -37,7 +37,7 @@ func (s *Session) relationsInScope() []*relation {
 
 // requireTemporary refuses a client's CREATE without TEMPORARY, because the object would look durable
 // but exist only in memory. The owner's statements are exempt: a server runs them again at each start.
-func (x *execution) requireTemporary() error {
+func (x *execution) requireTemporary(ctx context.Context) error {
 	if x.access.isOwner() {
 		return nil
 	}
@@ -58,6 +58,15 @@ func (x *execution) requireTemporary() error {
 		kind, isTemporary = strings.ToLower(strings.TrimPrefix(c.Tag(), "CREATE ")), c.Temporary
 	default:
 		return nil
+	}
+	if !isTemporary && kind == "table" {
+		c, err := x.databaseCatalog(ctx)
+		if x.isTemporary(ctx, err) {
+			return err
+		}
+		if c != nil && c.Plan.TakesRequests() {
+			durable = "To store the rows of a query in the job, write CREATE MATERIALIZED VIEW"
+		}
 	}
 	if !isTemporary {
 		return problem(sqlstate.InsufficientPrivilege, "the server cannot store this %s: write CREATE TEMPORARY %s for "+

@@ -95,6 +95,7 @@ func TestRefusedStatementsChangeNothing(t *testing.T) {
 		{"drop table shop.big", "use DROP MATERIALIZED VIEW"},
 		{"drop table shop.missing", "job shop has no view"},
 		{"delete from shop.big", "only its job can change"},
+		{"create table seed as select 1", "in the job, write CREATE MATERIALIZED VIEW"},
 		{"create table shop.seed (id int)", "only materialized views"},
 		{"create table shop.v__dbt_tmp as select 1", "sabot init --dbt"},
 		{"create materialized view shop.v as select " + strings.Repeat("1+", 3000) + "1", "error 54001"},
