@@ -54,6 +54,8 @@ type TablesRequest struct {
 // ListedTable describes a table of a Database.
 type ListedTable struct {
 	Name TableName
+	// ID survives a rename, and is a prefix of the ids of the columns. It is empty if the server has none.
+	ID string
 	// Schema and Splits are what Describe would return for the table, with no column excluded. The schema's
 	// Identity has an id for each column, if the server has ids that survive a rename.
 	Schema *arrow.Schema
@@ -62,6 +64,8 @@ type ListedTable struct {
 	Unreadable map[string]string
 	// Problem says why the table cannot be mirrored, and what to do. If it is set, Schema may be nil.
 	Problem string
+	// KeySQL has the statements that solve Problem, if its cause is that the log does not identify rows.
+	KeySQL []string
 
 	Rows, Bytes int64 // the server's estimates; 0 if unknown
 }
@@ -70,6 +74,7 @@ type ListedTable struct {
 type MirroredTable struct {
 	Mirror string // the name of the mirror, for objects that its tables share
 	Name   TableName
+	ID     string // as listed; with OnDemand, the reader returns ErrReplan if another table takes the name
 	// Excluded has the current names of the columns that the source must neither describe nor read. Their
 	// values must not appear in bad records, errors or logs.
 	Excluded []string

@@ -64,6 +64,9 @@ func openSample(ctx context.Context, req connectors.LogRequest) (connectors.Read
 		err = f.conn.CheckView(c)
 	}
 	if err == nil {
+		err = t.checkExcluded(c)
+	}
+	if err == nil {
 		now := plancheck.Table{Name: t.name.String(), AnyKey: true}
 		now.Read = func(f arrow.Field) (bool, string) { return t.readsColumn(c, f) }
 		err = t.Source.Capabilities().Advise(plancheck.Compare(t.CapturedTable, now, plancheck.Stop), req.Source)

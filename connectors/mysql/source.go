@@ -248,3 +248,10 @@ func (s Source) Current() connectors.Current {
 	rows.InsertsOnly = true // the rows of a copy need no operation
 	return connectors.Current{Source: rows, End: connectors.EndOfCopy, Changelog: s}
 }
+
+// Current implements connectors.Queryable for the table of a mirror.
+func (s tableSource) Current() connectors.Current {
+	rows := s
+	rows.insertsOnly = true
+	return connectors.Current{Source: rows, End: connectors.EndOfCopy, Changelog: s}
+}

@@ -33,6 +33,7 @@ type database struct {
 	trust             []string      // the roles whose code may run with the user's privileges
 	group             *backendGroup // that new connections join; may be nil
 	lockTimeout       time.Duration // of a sink; 0: as in commonSettings
+	keepsZone         bool          // connect leaves the time zone at the database's default
 }
 
 // config returns the settings for a new connection. It rereads the password file or signs a new

@@ -146,6 +146,9 @@ func openSample(ctx context.Context, req connectors.OpenRequest, table connector
 	if err == nil && c.ForeignCode != "" {
 		err = invalid("table %s cannot be read, because %s", t.source.Table, c.ForeignCode)
 	}
+	if err == nil && t.source.mirror != nil && table.Described != nil {
+		err = t.checkDescribed(ctx, db, c)
+	}
 	for _, name := range t.columns {
 		if err == nil && c.column(name) == nil {
 			err = invalid("table %s has no column %q", t.source.Table, name)
@@ -166,6 +169,16 @@ func openSample(ctx context.Context, req connectors.OpenRequest, table connector
 	return r, nil
 }
 
+// checkDescribed fails if a name now denotes another column than was described, which may be an excluded one.
+func (t *capture) checkDescribed(ctx context.Context, db *pgx.Conn, c *catalog) error {
+	incarnation, err := incarnationOf(ctx, db)
+	if err != nil {
+		return err
+	}
+	now := c.objectIDs(incarnation, t.source.Table).identity(connectors.Identity{})
+	return compareIdentities(connectors.IdentityOf(t.Described), now, t.Schema)
+}
+
 // start starts the query. The check has its own connection, so that its lock does not last until the last row.
 func (r *sampleReader) start(ctx context.Context, t *capture) error {
 	checker, err := r.feed.connect(ctx)
@@ -175,6 +188,9 @@ func (r *sampleReader) start(ctx context.Context, t *capture) error {
 	defer closeNow(checker)
 	return t.reading().admit(ctx, checker, lockTimeout, func(a admission) (err error) {
 		r.rows, err = a.query(quoteList(t.columns), "true").start(ctx, r.feed.queries.PgConn())
+		if err == nil && t.source.mirror != nil {
+			return t.catalog.checkFields(r.rows.fields)
+		}
 		return err
 	})
 }

@@ -39,6 +39,9 @@ func (d *definition) objectIDs(incarnation, table string) objectIDs {
 
 func objectID(oid uint32) string { return fmt.Sprint("OID ", oid) }
 
+// tableID returns connectors.ListedTable.ID.
+func tableID(incarnation string, oid uint32) string { return fmt.Sprintf("%s#%d#", incarnation, oid) }
+
 // identity returns the identity of the table. A column that was recorded in another incarnation is
 // matched by its name, and keeps that id.
 func (o objectIDs) identity(recorded connectors.Identity) (now connectors.Identity) {
@@ -49,7 +52,7 @@ func (o objectIDs) identity(recorded connectors.Identity) (now connectors.Identi
 	if o.oid != 0 {
 		now.Objects = []connectors.Object{{Name: name, ID: objectID(o.oid)}}
 	}
-	prefix := fmt.Sprintf("%s#%d#", o.incarnation, o.oid)
+	prefix := tableID(o.incarnation, o.oid)
 	for _, column := range slices.Sorted(maps.Keys(o.columns)) {
 		id, ok := recorded.IDOf(column)
 		if o.oid == 0 { // a replacement may have its columns in another order

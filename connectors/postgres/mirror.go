@@ -36,6 +36,8 @@ type mirrorMember struct {
 	managed bool // the publication belongs to this mirror alone
 }
 
+func (m *mirrorMember) isListedAs(id string) bool { return m.ID == "" || m.ID == id }
+
 // Location implements connectors.Database.
 func (d Database) Location() string { return "postgres " + database{url: d.URL}.name() }
 
@@ -122,6 +124,7 @@ func (d Database) tables(ctx context.Context, req connectors.TablesRequest) ([]c
 		tables = append(tables, connectors.ListedTable{
 			Name: s.mirror.Name, Schema: s.schema(c, s.mirroredFields(c), incarnation, nil), Splits: c.splits(),
 			Unreadable: s.unreadable(c), Problem: s.problem(c, user), Rows: c.Rows, Bytes: c.Bytes,
+			ID: tableID(incarnation, c.OID), KeySQL: s.keySQL(c, user),
 		})
 		if len(s.obstacles(c, user).problems) == 0 {
 			capturable = append(capturable, c)
@@ -197,6 +200,17 @@ func (s Source) obstacles(c *catalog, user string) (f findings) {
 			s.Table, connectors.RowID)
 	}
 	return f
+}
+
+// keySQL returns connectors.ListedTable.KeySQL.
+func (s Source) keySQL(c *catalog, user string) []string {
+	var identity findings
+	s.checkIdentity(&identity, c)
+	all := s.obstacles(c, user)
+	if identity.sql == nil || len(all.sql) < len(all.problems) || c.RowSecurity { // Other causes need their explanation.
+		return nil
+	}
+	return all.sql
 }
 
 // problem returns connectors.ListedTable.Problem. The reader asks for a new plan if it is not

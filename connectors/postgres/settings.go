@@ -86,7 +86,12 @@ select set_config(name, '0', false) from pg_settings where name in ('transaction
 
 // connect opens a connection of a source. Its settings last for the session, so it refuses a pooler.
 func (d database) connect(ctx context.Context) (*pgx.Conn, error) {
-	db, err := d.dial(ctx, addSourceSettings)
+	db, err := d.dial(ctx, func(c *pgx.ConnConfig) {
+		addSourceSettings(c)
+		if d.keepsZone {
+			delete(c.RuntimeParams, "timezone")
+		}
+	})
 	if err != nil {
 		return nil, d.explainRefusal(ctx, err)
 	}

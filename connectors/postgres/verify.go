@@ -59,6 +59,8 @@ func (f *feed) checkPlans(ctx context.Context, db *pgx.Conn, tables []*capture) 
 			return nil, retry("table %s was replaced after the snapshot began", t.source.Table)
 		case t.source.isOnDemand() && (catalogs[i] == nil || t.source.problem(catalogs[i], user) != ""):
 			return nil, t.replan("is gone, or cannot be read")
+		case t.source.isOnDemand() && !t.source.mirror.isListedAs(tableID(f.incarnation, catalogs[i].OID)):
+			return nil, t.replan("has been replaced") // Views follow the earlier table if that has been renamed.
 		case catalogs[i] == nil:
 			return nil, plancheck.Blame(t.Name, t.source.errNoTable(cmp.Or(t.Declared, t.Name), user))
 		case t.source.mirrors() && !t.source.takesUpserts():

@@ -5,12 +5,64 @@ import (
 	"strings"
 
 	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/connectors"
 )
 
 // Mirror describes the copy of a database, as of the last listing of its tables.
 type Mirror struct {
 	Name   string        `json:"name"`
 	Tables []MirrorTable `json:"tables,omitempty"` // by schema and name
+
+	// The other fields are set only if the mirror has no destination, or its job takes client views.
+	connectors.Defaults
+	Definitions []MirrorDefinition `json:"definitions,omitempty"` // oldest first
+}
+
+// MirrorDefinition is a view, a function or a type of a mirrored database. Its text is untrusted.
+type MirrorDefinition struct {
+	connectors.Definition
+	Formerly        FormerNames            `json:"formerly,omitempty"`
+	ColumnsFormerly map[string]FormerNames `json:"columns_formerly,omitempty"` // as in MirrorTable
+}
+
+// AsTable returns a table with the columns of a view. Their positions identify them.
+func (d MirrorDefinition) AsTable() MirrorTable {
+	t := MirrorTable{ID: d.ID + "#", Columns: d.Columns, ColumnsFormerly: d.ColumnsFormerly}
+	for i := range d.Columns {
+		t.ColumnIDs = append(t.ColumnIDs, fmt.Sprint(i))
+	}
+	return t
+}
+
+// Table returns the table that has a name, unless it has been dropped.
+func (m Mirror) Table(schema, name string) (_ MirrorTable, ok bool) {
+	for _, t := range m.Tables {
+		if t.Schema == schema && t.Table == name && !t.Dropped {
+			return t, true
+		}
+	}
+	return MirrorTable{}, false
+}
+
+// View returns the view of the database that has a name. It may be materialized.
+func (m Mirror) View(schema, name string) (_ MirrorDefinition, ok bool) {
+	for _, d := range m.Definitions {
+		if d.Schema == schema && d.Name == name && d.IsRelation() {
+			return d, true
+		}
+	}
+	return MirrorDefinition{}, false
+}
+
+// Defaults returns the settings of the job's database. If it has several, the first one with settings counts.
+func (p *Plan) Defaults() connectors.Defaults {
+	for _, m := range p.Mirrors {
+		if m.TimeZone != "" || len(m.SearchPath) > 0 {
+			return m.Defaults
+		}
+	}
+	return connectors.Defaults{}
 }
 
 // Warnings describes the tables that are set aside or dropped, and the dropped columns.
@@ -65,6 +117,11 @@ type MirrorTable struct {
 	Suspect *ExcludedColumn `json:"suspect,omitempty"`
 	// Object is a digest of the ids that the server has for the table. It is empty if there are none.
 	Object string `json:"object,omitempty"`
+	// ID is as in connectors.ListedTable. ColumnIDs has the ids of Columns, without that prefix.
+	ID              string                 `json:"id,omitempty"`
+	ColumnIDs       []string               `json:"column_ids,omitempty"`
+	Formerly        FormerNames            `json:"formerly,omitempty"`
+	ColumnsFormerly map[string]FormerNames `json:"columns_formerly,omitempty"` // by current name
 	// Definition, Copies and Changes are as in MirrorSpec.
 	Definition string        `json:"definition,omitempty"`
 	Copies     int           `json:"copies,omitempty"`

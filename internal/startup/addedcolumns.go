@@ -103,9 +103,10 @@ func (in Intent) checkNotWidened(stored, next *plan.Plan) error {
 		if err != nil {
 			return err
 		}
-		for _, earlier := range recordedSchemas(stored, n.TableName()) {
+		recorded := recordedSchemas(stored, n.TableName())
+		for _, earlier := range recorded {
 			for _, column := range addedColumns(earlier, now) {
-				if q := newReaderOf(stored, next, input.Table, column); q != nil {
+				if q := newReaderOf(stored, next, input.Table, namesOf(column, now, recorded)); q != nil {
 					isOfClient := next.Script.ClientViews()[q.Name]
 					return base.WithKind(base.Invalid, wideningError{n.TableName(), column, isOfClient})
 				}
@@ -158,11 +159,29 @@ func gainedColumn(failed *pb.Result, next *plan.Plan) string {
 	return ""
 }
 
+// namesOf returns the name of a column in now, followed by its names in earlier schemas.
+func namesOf(column string, now *arrow.Schema, earlier []*arrow.Schema) []string {
+	names := []string{column}
+	id, _ := connectors.IdentityOf(now).IDOf(column)
+	for _, schema := range earlier {
+		for _, f := range connectors.IdentityOf(schema).Fields {
+			if f.ID == id && schema.HasField(f.Path[0]) {
+				names = append(names, f.Path[0])
+			}
+		}
+	}
+	return names
+}
+
 // newReaderOf returns an unchanged statement that reads a column in next but not in stored, or nil.
-func newReaderOf(stored, next *plan.Plan, table, column string) *plan.Query {
+// The names are from namesOf.
+func newReaderOf(stored, next *plan.Plan, table string, names []string) *plan.Query {
 	for _, q := range next.Queries {
-		hasRead := func(was *plan.Query) bool { return was.Name == q.Name && readsColumn(was, table, column) }
-		isNewReader := readsColumn(q, table, column) && !slices.ContainsFunc(stored.Queries, hasRead)
+		hasRead := func(was *plan.Query) bool {
+			reads := func(name string) bool { return readsColumn(was, table, name) }
+			return was.Name == q.Name && slices.ContainsFunc(names, reads)
+		}
+		isNewReader := readsColumn(q, table, names[0]) && !slices.ContainsFunc(stored.Queries, hasRead)
 		if isNewReader && textOf(stored, q.Name) == textOf(next, q.Name) {
 			return q
 		}

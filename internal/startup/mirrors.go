@@ -25,14 +25,16 @@ type mirrorPlanner struct {
 	last   *pb.Manifest // may be nil
 	was    *plan.Plan   // the plan to continue from; empty if there is none
 	// claims lists the tables of each mirror that has been planned. Any other mirror still claims its tables in was.
-	claims map[string][]plan.MirrorTable
+	claims      map[string][]plan.MirrorTable
+	unreachable []string // the mirrors that keep their earlier listing
 }
 
 // plannedMirror is a catalog node with the tables of the next plan.
 type plannedMirror struct {
 	*mirror.Mirror
-	at     string
-	tables []mirror.Table
+	at        string
+	tables    []mirror.Table
+	described plan.Mirror
 }
 
 func newMirrorPlanner(env *Env, intent Intent, last *pb.Manifest, was *plan.Plan) *mirrorPlanner {
@@ -79,13 +81,43 @@ func planMirrors(ctx context.Context, env *Env, intent Intent, last *pb.Manifest
 	p := newMirrorPlanner(env, intent, last, was)
 	for _, n := range catalogs {
 		m := plannedMirror{Mirror: n.Impl.(*mirror.Mirror), at: n.At}
-		if m.tables, err = p.plan(ctx, m.Mirror); err != nil {
+		if m.tables, err = p.plan(ctx, m.Mirror); err == nil {
+			m.described, err = p.describe(ctx, m.Mirror, m.tables)
+		}
+		if err != nil {
 			return nil, fmt.Errorf("mirror %q (%s): %w", n.Name, n.At, err)
 		}
+		if intent.clients.stored != nil {
+			mirror.TraceNames(&m.described, intent.clients.stored)
+		}
 		all = append(all, m)
-		p.claims[m.Name] = mirror.Describe(m.Name, m.tables).Tables
+		p.claims[m.Name] = m.described.Tables
 	}
 	return all, nil
+}
+
+// describe returns the record of a mirror, with the definitions of its database if statements may use them.
+func (p *mirrorPlanner) describe(ctx context.Context, m *mirror.Mirror, tables []mirror.Table) (plan.Mirror, error) {
+	now, was := mirror.Describe(m.Name, tables), p.was.MirrorOf(m.Name)
+	definer, ok := m.From.(connectors.Definer)
+	if !ok || (!m.IsOnDemand() && !p.env.Job.Outline.TakesRequests()) {
+		return now, nil
+	}
+	earlier := listedDefinitions(was)
+	now.Defaults, now.Definitions = was.Defaults, m.Admit(earlier)
+	if slices.Contains(p.unreachable, m.Name) {
+		return now, nil
+	}
+	defaults, listed, err := definer.Definitions(ctx, p.request(m), earlier)
+	now.Defaults, now.Definitions = defaults, m.Admit(listed)
+	return now, err
+}
+
+func listedDefinitions(m plan.Mirror) (all []connectors.Definition) {
+	for _, d := range m.Definitions {
+		all = append(all, d.Definition)
+	}
+	return all
 }
 
 // mirroredPlan returns the plan from which mirrors continue. Unlike SQL, a mirror remembers its
@@ -131,6 +163,7 @@ func (p *mirrorPlanner) plan(ctx context.Context, m *mirror.Mirror) ([]mirror.Ta
 		wantsChange := len(p.intent.Resnapshot)+len(p.intent.Rejections)+len(p.intent.retyped) > 0 || isRestored
 		if tables, ok := m.Keep(p.was.MirrorOf(m.Name)); ok && mayWait && !wantsChange && !p.intent.UntilIdle {
 			p.env.noticeOnce(fmt.Sprintf("The database of mirror %q cannot be reached yet: %v", m.Name, err))
+			p.unreachable = append(p.unreachable, m.Name)
 			return tables, nil
 		}
 		return nil, err
@@ -153,12 +186,16 @@ func (p *mirrorPlanner) plan(ctx context.Context, m *mirror.Mirror) ([]mirror.Ta
 }
 
 func (p *mirrorPlanner) list(ctx context.Context, m *mirror.Mirror) ([]connectors.ListedTable, error) {
+	return m.From.Tables(ctx, p.request(m))
+}
+
+func (p *mirrorPlanner) request(m *mirror.Mirror) connectors.TablesRequest {
 	req := connectors.TablesRequest{Env: p.env.ForConnectors(p.last.GetRun()), Mirror: m.Name, Matches: m.Matches}
 	req.First = p.intent.StartOver || !hasProgress(p.last) || p.was.Node(m.Name) == nil
 	req.OnDemand = m.IsOnDemand()
 	req.Notice = p.env.noticeOnce
 	req.Warn = func(text string) { p.env.noticeOnce(fmt.Sprintf("Warning: mirror %q: %s.", m.Name, text)) }
-	return m.From.Tables(ctx, req)
+	return req
 }
 
 // decide compares a listing with the committed plan, and tests the destinations that are new or in doubt.
@@ -260,10 +297,15 @@ func CheckMirror(ctx context.Context, env *Env, intent Intent, p *plan.Plan, man
 		return isSameTable && (!now.Active() || (now.Definition == was.Definition && now.Copies == was.Copies)) &&
 			reflect.DeepEqual(now.Excluded, was.Excluded)
 	}
-	if !slices.EqualFunc(tables, p.MirrorOf(name).Tables, isSame) {
+	was := p.MirrorOf(name)
+	if !slices.EqualFunc(tables, was.Tables, isSame) {
 		return connectors.ErrReplan
 	}
-	return nil
+	now, err := planner.describe(ctx, m, tables)
+	if err == nil && plan.Hash(now.Defaults, listedDefinitions(now)) != plan.Hash(was.Defaults, listedDefinitions(was)) {
+		return connectors.ErrReplan
+	}
+	return err
 }
 
 // withMirrors returns a plan with the nodes of the mirrored tables.
@@ -303,7 +345,7 @@ func checkQueriedTables(p *plan.Plan, mirrors []plannedMirror) error {
 
 func describeMirrors(mirrors []plannedMirror) (described []plan.Mirror) {
 	for _, m := range mirrors {
-		described = append(described, mirror.Describe(m.Name, m.tables))
+		described = append(described, m.described)
 	}
 	return described
 }

@@ -59,9 +59,11 @@ func Apply(job Job, r request.Request) (Change, error) {
 	}
 	e := editor{Stored: job.Stored, Manifest: job.Manifest, request: r}
 	e.Script = slices.Clone(job.Script)
+	edition := job.Stored.NextEdition()
 	for i, s := range r.Statements {
 		e.Notices = append(e.Notices, nil)
 		e.origin = plan.Client{Request: r.ID, Position: i, Zone: s.Zone, Path: s.Path, Follows: s.Follows}
+		e.origin.Edition = edition
 		if err := e.apply(s.Text); err != nil {
 			err.Position = i
 			return Change{}, err
@@ -228,7 +230,7 @@ func (e *editor) replaceView(i int, s plan.Statement, c *parser.CreateView, read
 	was, is := old.Client, s.Client
 	isSame := old.Text == s.Text && was.Zone == is.Zone && was.Follows == is.Follows && readsSame
 	isOutdated := failure != nil || e.omitsColumns(s.View) || (old.IsPlainView() && !e.isDescribed(is.View))
-	if isSame && !isOutdated {
+	if isSame && !isOutdated && !e.Stored.HasNewNames(was.Edition) {
 		return false, nil
 	}
 	if failure.GetLosesInput() && !e.request.AllowStateLoss {

@@ -146,6 +146,7 @@ func (m *Mirror) decideTable(f Facts, was plan.MirrorTable, listed connectors.Li
 	// A table that is set aside needs these too, for queries and for the next comparison.
 	t.Excluded, t.Object = excluded, objectOf(listed.Schema)
 	t.Columns = slices.DeleteFunc(columnNames(listed.Schema), func(name string) bool { return hasColumn(excluded, name) })
+	t.ID, t.ColumnIDs = listed.ID, columnIDs(listed, t.Columns)
 	if m.IsOnDemand() {
 		return offerToQueries(t, listed)
 	}

@@ -141,7 +141,7 @@ func nameOf(t plan.MirrorTable) connectors.TableName {
 
 // SourceOf returns the source of a table, for a node with the given role.
 func (m *Mirror) SourceOf(t plan.MirrorTable, role plan.MirrorRole) connectors.CaptureSource {
-	table := connectors.MirroredTable{Mirror: m.Name, Name: nameOf(t), Queried: role == plan.MirrorQuery}
+	table := connectors.MirroredTable{Mirror: m.Name, Name: nameOf(t), ID: t.ID, Queried: role == plan.MirrorQuery}
 	table.OnDemand = m.IsOnDemand()
 	if len(t.Excluded) > 0 {
 		table.Listed = slices.Clone(t.Columns)

@@ -1,0 +1,61 @@
+package connectors
+
+import "context"
+
+// Definer is a Database whose views, functions and types can be used in the job's SQL.
+type Definer interface {
+	// Definitions lists them without side effects, and without running any of their code. It must
+	// not wait for the lock of a table. It may reuse the entries of an earlier listing.
+	Definitions(ctx context.Context, req TablesRequest, earlier []Definition) (Defaults, []Definition, error)
+}
+
+// Defaults holds the settings and privileges under which a database evaluates its definitions.
+type Defaults struct {
+	TimeZone   string   `json:"time_zone,omitempty"` // of a new session; empty: UTC
+	SearchPath []string `json:"search_path,omitempty"`
+	// Denied lists, for the owners of definitions, the matching tables and views of which they may
+	// not read all rows and columns.
+	Denied map[string][]TableName `json:"denied,omitempty"`
+}
+
+// DefinitionKind is the name of a kind of object in SQL.
+type DefinitionKind string
+
+// The kinds of Definition.
+const (
+	ViewDefinition         DefinitionKind = "view"
+	MaterializedDefinition DefinitionKind = "materialized view"
+	FunctionDefinition     DefinitionKind = "function" // or aggregate
+	EnumDefinition         DefinitionKind = "enum"
+	DomainDefinition       DefinitionKind = "domain"
+)
+
+// Definition is an object of a Database other than a table. Any user of the database may have written
+// it, so none of its text can be trusted.
+type Definition struct {
+	Kind    DefinitionKind `json:"kind"`
+	Schema  string         `json:"schema"`
+	Name    string         `json:"name"`
+	ID      string         `json:"id"`                // survives a rename
+	Version string         `json:"version,omitempty"` // changes whenever SQL may
+	Owner   string         `json:"owner"`
+
+	// SQL is the query of a view, or the statement that creates a function or a domain. For an enum,
+	// it is the types.ArrowName.
+	SQL string `json:"sql,omitempty"`
+	// Problem says why SQL is empty.
+	Problem string `json:"problem,omitempty"`
+
+	Columns    []string `json:"columns,omitempty"`    // of a plain view
+	Parameters string   `json:"parameters,omitempty"` // of a function, as in its statement
+	Path       []string `json:"path,omitempty"`       // replaces the search path in the body of a function
+	Indexes    []string `json:"indexes,omitempty"`    // the statements for those of a materialized view
+}
+
+// IsRelation reports whether the definition is a view, which may be materialized.
+func (d Definition) IsRelation() bool {
+	return d.Kind == ViewDefinition || d.Kind == MaterializedDefinition
+}
+
+// String describes the object, as in "view public.large".
+func (d Definition) String() string { return string(d.Kind) + " " + d.Schema + "." + d.Name }

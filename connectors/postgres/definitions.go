@@ -1,0 +1,276 @@
+package postgres
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/connectors"
+)
+
+// The server turns a definition into text by deparsing it, which locks the tables that it reads. A
+// listing therefore first reads a version of each object, which needs no lock. It deparses only the
+// objects that have changed, and keeps the earlier text of one whose tables are locked.
+
+// Every manifest contains the definitions, and any user of the database may add some. The oldest come
+// first, so new objects cannot displace those in use.
+const (
+	maxDefinitions     = 10_000
+	maxDefinitionBytes = 256 << 10
+	maxListingBytes    = 4 << 20
+	maxDeparsing       = 5 * time.Second // for one listing; the next one continues
+	deparsedAtOnce     = 64
+)
+
+// Definitions implements connectors.Definer.
+func (d Database) Definitions(ctx context.Context, req connectors.TablesRequest, earlier []connectors.Definition) (
+	connectors.Defaults, []connectors.Definition, error) {
+	server := d.source(connectors.MirroredTable{}).database()
+	server.keepsZone = true
+	db, err := server.connect(ctx)
+	if err != nil {
+		return connectors.Defaults{}, nil, err
+	}
+	defer db.Close(ctx)
+	l := definitionLister{db: db, matches: req.Matches}
+	// Concurrent DDL can fail these queries with any code.
+	definitions, err := l.list(ctx, earlier)
+	if err != nil {
+		return connectors.Defaults{}, nil, retry("list the views, functions and types: %v", err)
+	}
+	defaults, err := l.defaults(ctx, definitions)
+	if err != nil {
+		return connectors.Defaults{}, nil, retry("read the settings and privileges: %v", err)
+	}
+	return defaults, definitions, nil
+}
+
+// definitionLister makes one listing.
+type definitionLister struct {
+	db       *pgx.Conn
+	matches  func(connectors.TableName) bool
+	deadline time.Time // for deparsing
+}
+
+// listedDefinition is a row of definitionsQuery.
+type listedDefinition struct {
+	connectors.Definition
+	OID int64
+}
+
+// definitionsQuery returns listedDefinitions as JSON, without their text. It omits the objects of
+// extensions, some of which Sabot has built in. A version covers the names of all that the text mentions.
+const definitionsQuery = `
+with objects(kind, class, oid, schema, name, owner, version, parts_class, parts) as (
+	select case relkind when 'v' then 'view' else 'materialized view' end, c.tableoid, c.oid, relnamespace, relname,
+		relowner, concat(w.xmin, array(select attname from pg_attribute where attrelid = c.oid order by attnum),
+			array(select indexrelid from pg_index where indrelid = c.oid order by 1)), w.tableoid, array[w.oid]
+	from pg_class c join pg_rewrite w on ev_class = c.oid and ev_type = '1' where relkind in ('v', 'm')
+	union all
+	select 'function', tableoid, oid, pronamespace, proname, proowner, xmin::text, tableoid, array[oid] from pg_proc
+	where prokind <> 'p' and prorettype not in ('trigger'::regtype, 'event_trigger'::regtype, 'void'::regtype)
+	union all
+	select case typtype when 'e' then 'enum' else 'domain' end, tableoid, oid, typnamespace, typname, typowner,
+		concat(xmin, format_type(typbasetype, null)), 'pg_constraint'::regclass::oid,
+		array(select k.oid from pg_constraint k where contypid = t.oid order by 1)
+	from pg_type t where typtype in ('e', 'd')
+)
+select json_build_object('kind', kind, 'oid', o.oid::bigint, 'schema', nspname, 'name', name,
+	'owner', pg_get_userbyid(owner), 'version', left(encode(sha256(textsend(concat(version, nspname, name, parts,
+		(select sum(xmin::text::bigint) from pg_enum),
+		array(select pg_describe_object(refclassid, refobjid, refobjsubid) from pg_depend
+			where classid = parts_class and objid = any (parts) order by refobjid, refobjsubid)))), 'hex'), 16))::text
+from objects o join pg_namespace n on n.oid = o.schema
+where o.oid >= ` + firstUserOID + ` and nspname !~ '^pg_' and nspname <> 'information_schema'
+	and not exists (select from pg_depend where classid = class and objid = o.oid and deptype = 'e')
+order by o.oid limit $1`
+
+// deparseQuery returns a deparsed as JSON for each kind in $1 and OID in $2, or {} if it exceeds $3 bytes.
+const deparseQuery = `
+select case when octet_length(found) > $3 then '{}' else coalesce(found, '{"problem": "it has been dropped"}') end
+from unnest($1::text[], $2::bigint[]::oid[]) with ordinality u(kind, id, n), lateral (select case kind
+	when 'function' then (` + deparseFunction + `)
+	when 'enum' then (
+		select json_build_object('sql', format('%I.%I', nspname, typname), 'labels', array(
+			select json_build_object('text', enumlabel, 'order', enumsortorder::float8) from pg_enum
+			where enumtypid = id order by enumsortorder))
+		from pg_type t join pg_namespace s on s.oid = typnamespace where t.oid = id)
+	when 'domain' then (
+		select json_build_object('sql', concat_ws(' ', 'CREATE DOMAIN', quote_ident(typname), 'AS',
+			format_type(typbasetype, typtypmod),
+			(select 'COLLATE ' || quote_ident(collname) from pg_collation where oid = typcollation
+				and collname <> 'default'),
+			case when typnotnull then 'NOT NULL' end,
+			(select string_agg('CHECK (' || pg_get_expr(conbin, 0) || ')', ' ' order by conname) from pg_constraint
+				where contypid = id and contype = 'c')))
+		from pg_type where oid = id)
+	else (
+		select json_build_object('sql', rtrim(pg_get_viewdef(id), ';'), 'columns',
+			(select json_agg(attname order by attnum) from pg_attribute where attrelid = id and relkind = 'v'), 'indexes',
+			(select json_agg(pg_get_indexdef(indexrelid) order by indexrelid) from pg_index where indrelid = id))
+		from pg_class where oid = id)
+	end::text offset 0) x(found)
+order by n`
+
+// deparseFunction omits the bodies that Sabot cannot compile.
+const deparseFunction = `
+select json_build_object('parameters', pg_get_function_arguments(id), 'problem', problem,
+	'sql', case when problem is not null then null when prokind = 'f' then pg_get_functiondef(id)
+		else concat('CREATE AGGREGATE ', quote_ident(proname), '(', pg_get_function_arguments(id), ') (SFUNC = ',
+			aggtransfn, ', STYPE = ', format_type(aggtranstype, null), ', INITCOND = ' || quote_literal(agginitval),
+			case when aggfinalfn::oid <> 0 then ', FINALFUNC = ' || aggfinalfn::text end, ')') end,
+	'path', case when prosqlbody is not null then array['pg_catalog']
+		when prokind = 'a' then array(select nspname::text from pg_proc f join pg_namespace s on s.oid = f.pronamespace
+			where f.oid in (aggtransfn, aggfinalfn) order by f.oid <> aggtransfn)
+		else (select array['pg_catalog'] || array(select coalesce(replace(m[1], '""', '"'), lower(m[2]))
+				from regexp_matches(substr(setting, 13), '"((?:[^"]|"")*)"|([^ ,"]+)', 'g') m)
+			from unnest(proconfig) setting where setting like 'search\_path=%' limit 1) end)
+from pg_proc p join pg_language l on l.oid = prolang left join pg_aggregate on aggfnoid = p.oid, lateral (select case
+	when prokind = 'a' and (aggkind <> 'n' or aggfinalextra) then 'it is an aggregate with direct or extra arguments'
+	when prokind = 'a' or prokind = 'f' and lanname = 'sql' then null
+	when lanname = 'plpgsql' and prosrc ~* '^\s*begin\s+return\M' then null
+	else 'it is written in ' || replace(lanname, 'plpgsql', 'PL/pgSQL') end) y(problem)
+where p.oid = id`
+
+// deparsed is a row of deparseQuery.
+type deparsed struct {
+	connectors.Definition
+	Labels []types.Label // of an enum, whose SQL is its name
+}
+
+func (l *definitionLister) list(ctx context.Context, earlier []connectors.Definition) ([]connectors.Definition, error) {
+	listed, err := l.listVersions(ctx)
+	if err != nil {
+		return nil, err
+	}
+	known := map[string]connectors.Definition{}
+	for _, d := range earlier {
+		known[d.ID] = d
+	}
+	const limits = "select set_config('lock_timeout', '1ms', false), set_config('statement_timeout', $1, false)"
+	if _, err := l.db.Exec(ctx, limits, maxDeparsing.String()); err != nil {
+		return nil, err
+	}
+	l.deadline = wall.Now().Add(maxDeparsing)
+	var all []connectors.Definition
+	bytes := 0
+	for some := range slices.Chunk(listed, deparsedAtOnce) {
+		isCurrent := func(d listedDefinition) bool { return known[d.ID].Version == d.Version || bytes > maxListingBytes }
+		if err := l.deparse(ctx, slices.DeleteFunc(slices.Clone(some), isCurrent), known); err != nil {
+			return nil, err
+		}
+		for _, row := range some {
+			d, ok := known[row.ID]
+			if !ok {
+				d.Problem = "its text could not be read yet, as while a migration locks its tables"
+			}
+			if bytes += len(d.SQL) + len(d.Parameters) + len(fmt.Sprint(d.Indexes)); bytes > maxListingBytes {
+				d = connectors.Definition{Problem: fmt.Sprintf("the older definitions already fill the %d MiB that a "+
+					"job stores", maxListingBytes>>20)}
+			}
+			d.Kind, d.Schema, d.Name, d.ID, d.Owner = row.Kind, row.Schema, row.Name, row.ID, row.Owner
+			all = append(all, d)
+		}
+	}
+	_, err = l.db.Exec(ctx, "reset lock_timeout; reset statement_timeout")
+	return all, err
+}
+
+func (l *definitionLister) listVersions(ctx context.Context) ([]listedDefinition, error) {
+	incarnation, err := incarnationOf(ctx, l.db)
+	if err != nil {
+		return nil, err
+	}
+	listed, err := queryJSON[listedDefinition](ctx, l.db, definitionsQuery, maxDefinitions)
+	for i, d := range listed {
+		listed[i].ID = fmt.Sprintf("%s#%.1s%d", incarnation, d.Kind, d.OID) // Each catalog has its own OIDs.
+	}
+	return slices.DeleteFunc(listed, func(d listedDefinition) bool {
+		return d.IsRelation() && !l.matches(connectors.TableName{Schema: d.Schema, Table: d.Name})
+	}), err
+}
+
+// deparse adds the text of some objects to known. It bisects them to skip those that the server refuses.
+func (l *definitionLister) deparse(ctx context.Context, objects []listedDefinition,
+	known map[string]connectors.Definition) error {
+	if len(objects) == 0 || wall.Now().After(l.deadline) {
+		return nil
+	}
+	var kinds []string
+	var oids []int64
+	for _, o := range objects {
+		kinds, oids = append(kinds, string(o.Kind)), append(oids, o.OID)
+	}
+	rows, err := queryJSON[deparsed](ctx, l.db, deparseQuery, kinds, oids, maxDefinitionBytes)
+	if sqlState(err) != "" && !l.db.IsClosed() {
+		if len(objects) == 1 {
+			return nil
+		}
+		if err := l.deparse(ctx, objects[:len(objects)/2], known); err != nil {
+			return err
+		}
+		return l.deparse(ctx, objects[len(objects)/2:], known)
+	}
+	for i, row := range rows {
+		if row.SQL == "" && row.Problem == "" {
+			row.Problem = fmt.Sprintf("it is longer than %d KiB", maxDefinitionBytes>>10)
+		} else if row.Labels != nil {
+			row.SQL = types.ArrowName(types.Enum(row.SQL, row.Labels...))
+		}
+		row.Version = objects[i].Version
+		known[objects[i].ID] = row.Definition
+	}
+	return err
+}
+
+// deniedQuery returns the relations that each role in $1 cannot read in full.
+const deniedQuery = `
+select json_build_object('owner', rolname, 'schema', nspname, 'table', relname)::text
+from pg_roles r, pg_class c join pg_namespace n on n.oid = relnamespace
+where rolname = any ($1::text[]) and not rolsuper and c.oid >= ` + firstUserOID + ` and nspname !~ '^pg_'
+	and relkind in ('r', 'p', 'v', 'm') and not relispartition
+	and (not has_table_privilege(r.oid, c.oid, 'select') or not has_schema_privilege(r.oid, n.oid, 'usage')
+		or relrowsecurity and not rolbypassrls and (relforcerowsecurity or not pg_has_role(r.oid, relowner, 'usage')))
+order by c.oid`
+
+func (l *definitionLister) defaults(ctx context.Context, all []connectors.Definition) (connectors.Defaults, error) {
+	d := connectors.Defaults{SearchPath: pathOf(l.db).schemas, Denied: map[string][]connectors.TableName{}}
+	zone := l.db.PgConn().ParameterStatus("TimeZone")
+	if !slices.Contains([]string{"UTC", "Etc/UTC", "GMT"}, zone) {
+		d.TimeZone = zone
+	}
+	var owners []string
+	for _, definition := range all {
+		if !slices.Contains(owners, definition.Owner) {
+			owners = append(owners, definition.Owner)
+		}
+	}
+	if owners == nil {
+		return d, nil
+	}
+	type denial struct {
+		connectors.TableName
+		Owner string
+	}
+	denials, err := queryJSON[denial](ctx, l.db, deniedQuery, owners)
+	for _, x := range denials {
+		if l.matches(x.TableName) {
+			d.Denied[x.Owner] = append(d.Denied[x.Owner], x.TableName)
+		}
+	}
+	return d, err
+}
+
+// queryJSON decodes the rows of a query that returns one column of text.
+func queryJSON[T any](ctx context.Context, db *pgx.Conn, sql string, args ...any) ([]T, error) {
+	rows, _ := db.Query(ctx, sql, args...) // rows carries the error
+	return pgx.CollectRows(rows, func(row pgx.CollectableRow) (value T, err error) {
+		err = json.Unmarshal(row.RawValues()[0], &value)
+		return value, err
+	})
+}

@@ -1,0 +1,148 @@
+package plan
+
+import (
+	"slices"
+	"strings"
+)
+
+// The statement of a client is text, which each start binds again. To keep its meaning through
+// migrations, it sees the names that the database had when the statement arrived.
+
+// Edition orders the statements of clients and the changes to the names in mirrored databases.
+type Edition int32
+
+// CurrentNames is the edition that sees all objects under the names that they have now.
+const CurrentNames Edition = 1<<31 - 1
+
+// FormerName is the name of a table, a column or a definition for the editions before Until.
+type FormerName struct {
+	Until  Edition `json:"until"`
+	Schema string  `json:"schema,omitempty"`
+	Name   string  `json:"name,omitempty"` // empty if the object did not exist yet
+}
+
+// FormerNames lists the names of an object that some statement may still use, oldest first.
+type FormerNames []FormerName
+
+// In returns the name that an edition sees, given the current one. The result is empty if the
+// object is newer.
+func (f FormerNames) In(e Edition, schema, name string) (string, string) {
+	for _, former := range f {
+		if e < former.Until {
+			return former.Schema, former.Name
+		}
+	}
+	return schema, name
+}
+
+// Editions returns those of the statements of clients, including any that an undo may restore.
+func (p *Plan) Editions() (sorted []Edition) {
+	statements := p.Script.OfClients()
+	for _, undo := range p.Undos {
+		statements = append(statements, undo.Before...)
+	}
+	for _, s := range statements {
+		sorted = append(sorted, s.Client.Edition)
+	}
+	slices.Sort(sorted)
+	return slices.Compact(sorted)
+}
+
+// NextEdition returns the edition of the statements and the names that the next start finds.
+// It is 0 in a job without mirrors.
+func (p *Plan) NextEdition() (next Edition) {
+	if len(p.Mirrors) == 0 {
+		return 0
+	}
+	for _, e := range p.Editions() {
+		next = e + 1
+	}
+	for _, former := range p.formerNames() {
+		next = max(next, former.Until)
+	}
+	return next
+}
+
+// HasNewNames reports whether any object has been renamed since an edition.
+func (p *Plan) HasNewNames(e Edition) bool {
+	return slices.ContainsFunc(p.formerNames(), func(f FormerName) bool { return e < f.Until && f.Name != "" })
+}
+
+func (p *Plan) formerNames() (all []FormerName) {
+	for _, m := range p.Mirrors {
+		for _, t := range m.Tables {
+			all = append(all, t.Formerly...)
+			for _, names := range t.ColumnsFormerly {
+				all = append(all, names...)
+			}
+		}
+		for _, d := range m.Definitions {
+			all = append(all, d.Formerly...)
+			for _, names := range d.ColumnsFormerly {
+				all = append(all, names...)
+			}
+		}
+	}
+	return all
+}
+
+// CurrentName returns the name of the table or view that an edition knows by another. If that
+// relation has been dropped, the name stays, and so denotes any replacement.
+func (m Mirror) CurrentName(e Edition, schema, name string) (string, string) {
+	for _, t := range m.Tables {
+		if s, n := t.Formerly.In(e, t.Schema, t.Table); s == schema && n == name && !t.Dropped {
+			return t.Schema, t.Table
+		}
+	}
+	for _, d := range m.Definitions {
+		if s, n := d.Formerly.In(e, d.Schema, d.Name); s == schema && n == name && d.IsRelation() {
+			return d.Schema, d.Name
+		}
+	}
+	return schema, name
+}
+
+// Follow is like Mirror.CurrentName for any target.
+func (p *Plan) Follow(e Edition, t Target) Target {
+	t.Schema, t.Name = p.MirrorOf(t.Mirror).CurrentName(e, t.Schema, t.Name)
+	return t
+}
+
+// TargetsOf returns the bindings of a client's statement, with the names that their targets have now.
+func (p *Plan) TargetsOf(c Client) map[NameList]Target {
+	targets := c.Bound.Targets()
+	for name, t := range targets {
+		targets[name] = p.Follow(c.Edition, t)
+	}
+	return targets
+}
+
+// ColumnWithID returns the current name of the column that has an id, as in connectors.Field.
+func (t MirrorTable) ColumnWithID(id string) (name string, ok bool) {
+	own, ok := strings.CutPrefix(id, t.ID)
+	if i := slices.Index(t.ColumnIDs, own); ok && i >= 0 {
+		return t.Columns[i], true
+	}
+	return "", false
+}
+
+// ColumnsIn returns the names by which an edition knows some columns, given their current names.
+// A name is empty if the edition must not see that column.
+func (t MirrorTable) ColumnsIn(e Edition, current []string) []string {
+	// After a rename, the table is read again, and * must not gain columns because of that. A new column
+	// may also have taken a former name.
+	schema, table := t.Formerly.In(e, t.Schema, t.Table)
+	hidesAdded := table != "" && (schema != t.Schema || table != t.Table)
+	for column, formerly := range t.ColumnsFormerly {
+		_, name := formerly.In(e, "", column)
+		hidesAdded = hidesAdded || (name != "" && name != column)
+	}
+	names := make([]string, len(current))
+	for i, column := range current {
+		_, names[i] = t.ColumnsFormerly[column].In(e, "", column)
+		if names[i] == "" && !hidesAdded {
+			names[i] = column
+		}
+	}
+	return names
+}
