@@ -54,6 +54,9 @@ func (c catalog) Relation(name []parser.Ident) (binder.Entry, error) {
 	if source := c.sources[entry.Table]; err == nil && source != nil {
 		err = c.checkSecret(r.kind(), r.name, source.secret)
 	}
+	if err == nil && c.author().client.IsFromClient() {
+		entry = c.withNamesOf(c.author().edition(), entry)
+	}
 	return entry, err
 }
 
@@ -173,9 +176,13 @@ func (s *tableSource) definition(column string) (e plan.Expr) {
 // isStoredIn reports whether the stored rows of a source suffice to compute some columns of the table. If extends
 // is set, they may first gain the columns that they lack.
 func (s *tableSource) isStoredIn(stored plan.StoredTable, columns []string, extends bool) bool {
+	renamed := renamedColumns(stored.Source, s.described)
 	for _, column := range columns {
 		for _, name := range s.definition(column).Columns() {
 			has, ok := stored.Columns.FieldsByName(name)
+			if ok && slices.Contains(renamed, name) { // The stored values are those of another column.
+				return false
+			}
 			if !ok && (!extends || stored.Source == nil) {
 				return false
 			}
@@ -317,6 +324,11 @@ func (m mentionRecorder) Relation(name []parser.Ident) (binder.Entry, error) {
 
 // resolve looks up a name. For isMentioned, see plan.BoundName.
 func (m mentionRecorder) resolve(name []parser.Ident, isMentioned bool) (binder.Entry, error) {
+	target, _ := m.targetOf(name) // Relation reports the error.
+	if view := m.databases().View(target); view != nil {
+		m.q.hasOtherInputs = true
+		return binder.Entry{View: view}, nil
+	}
 	entry, err := m.catalog.Relation(name)
 	m.q.resolved = append(m.q.resolved, entry.Table)
 	l := lookup{BoundName: plan.BoundName{IsMentioned: isMentioned}, table: entry.Table}

@@ -61,15 +61,20 @@ func (c catalog) author() *relation { return cmp.Or(c.within, c.binding[len(c.bi
 
 // lookup returns the relation that a name denotes.
 func (c catalog) lookup(name []parser.Ident) (*relation, error) {
-	resolve := c.resolveInScript
-	if c.author().client.IsFromClient() {
-		resolve = c.resolveForClient
-	}
-	target, err := resolve(name)
+	target, err := c.targetOf(name)
 	if err != nil {
 		return nil, err
 	}
 	return c.relationOf(target)
+}
+
+// targetOf resolves a name, and follows any renames in a mirrored database.
+func (c catalog) targetOf(name []parser.Ident) (plan.Target, error) {
+	if !c.author().client.IsFromClient() {
+		return c.resolveInScript(name)
+	}
+	target, err := c.resolveForClient(name)
+	return c.listings().Follow(c.author().edition(), target), err
 }
 
 // resolveInScript resolves a name in the job's file. A schema that the job lacks is another job.

@@ -155,7 +155,7 @@ func (c *compiler) digestOfStatement(r *relation) string {
 		return ""
 	}
 	return plan.Hash(executableDigest(), c.Outline.Program, c.script.secrets.constants, r.name, r.definition,
-		r.client.IsFromClient(), r.zone, r.options, r.defaults, r.ttl(), r.isFinal, r.mayStartOver)
+		r.edition(), r.zone, r.options, r.defaults, r.ttl(), r.isFinal, r.mayStartOver)
 }
 
 // digestOfInputs returns plan.Binding.Inputs.
@@ -167,7 +167,7 @@ func (c *compiler) digestOfInputs(q *query) string {
 		}
 		tables = append(tables, c.digests[l.table])
 		if l.view != nil {
-			tables = append(tables, l.view.name, l.view.definition, l.view.zone)
+			tables = append(tables, l.view.name, l.view.definition, l.view.zone, fmt.Sprint(l.view.edition()))
 		}
 	}
 	return plan.Hash(tables, q.key, c.readsTime(q))

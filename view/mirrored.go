@@ -121,7 +121,7 @@ type storedCopy struct {
 func (m *MirroredTable) copies() (all []storedCopy, _ error) {
 	for i, t := range m.snap.tables {
 		n := m.plan.Node(t.Operator)
-		if n.Normalize == nil || t.Kind != string(plan.KindNormalize) || n.Normalize.Duplicates {
+		if n.Normalize == nil || t.Kind != string(plan.KindNormalize) {
 			continue
 		}
 		// No other operator may precede it, or it might lack rows.
@@ -244,12 +244,16 @@ func (m *MirroredTable) scan(ctx context.Context, columns []string, yield func(a
 			return base.WithKind(base.Invalid, fmt.Errorf("table %q has a value that the job cannot read: its dead "+
 				"letters have the reason", m.Name))
 		}
-		if err := c.rows.Rows.Show(builder, 0, suffix, rows, i, operator.Instant{}); err != nil {
-			return err
-		}
-		pending++
-		if operator.BatchFull(pending, builder.StringBytes()) {
-			return flush()
+		for range changelog.CopiesOf(c.node, rows, i) {
+			if err := c.rows.Rows.Show(builder, 0, suffix, rows, i, operator.Instant{}); err != nil {
+				return err
+			}
+			pending++
+			if operator.BatchFull(pending, builder.StringBytes()) {
+				if err := flush(); err != nil {
+					return err
+				}
+			}
 		}
 		return nil
 	}

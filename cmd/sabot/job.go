@@ -109,6 +109,7 @@ func (c runCmd) runWithServer(ctx context.Context, k *kong.Context) error {
 	buildAndServe := func(f jobs.Flags) *sabot.Job {
 		job := f.Build()
 		if name := cmp.Or(c.Engine.As, job.Name()); name != "" { // a job without a name is about to be refused
+			server.UseMirrorsOf(job)
 			server.Serve(ctx, name)
 		}
 		return job

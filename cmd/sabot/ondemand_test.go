@@ -173,8 +173,9 @@ func followInit(t *testing.T, variable, url string, exec func(...string)) {
 
 	j.expect("create materialized view total as select 1; table public.total", "1")
 
-	// The error for a table that is not captured has the remedy.
-	j.expectError("table shop.users", "create a materialized view")
+	// The database has the rows of a table that is not captured.
+	j.expect("table shop.users", "1,ada")
+	j.expect("select count(*) from log", "0")
 	j.expect("create materialized view all_users as table users; table shop.users", "1,ada")
 	j.expectError("create materialized view shop.lines as table log", "alter table")
 
@@ -185,7 +186,7 @@ func followInit(t *testing.T, variable, url string, exec func(...string)) {
 	j.expect(steps[1][1], "new,2,6 paid,2,17")
 
 	j.expect("drop materialized view shop.all_users, shop.orders_by_status", "")
-	j.expectError("select id from shop.orders", "no view reads table")
+	j.expect("select id from shop.orders", "1 2 3 4")
 	says(t, 0, []string{"stop", "shop"})
 	if <-code != 0 {
 		t.Errorf("the job has failed:\n%s", j.log())

@@ -66,6 +66,7 @@ type Operation struct {
 type Call struct {
 	Span
 	Name        string // in lower case
+	Written     FunctionName
 	Args        []Expr
 	Named       []SelectItem // arguments of the form name => value, which follow Args
 	Star        bool         // count(*)

@@ -1,16 +1,29 @@
 package parser
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
 	"github.com/sabot-stream/sabot/internal/plan"
 )
 
+// FunctionName is the name in a call, as Postgres would store it. The schema may be empty.
+type FunctionName struct{ Schema, Name string }
+
+// functionName parses the name in a call. The caller has skipped any schema.
+func (p *parser) functionName() (name FunctionName) {
+	if p.at >= 2 && p.tokens[p.at-1].key == "." {
+		name.Schema = cmp.Or(p.tokens[p.at-2].key, p.tokens[p.at-2].text)
+	}
+	name.Name = Ident{Identifier: p.identifier()}.Normalized()
+	return name
+}
+
 // call parses a function call with its clauses.
 func (p *parser) call() Expr {
-	builtIn := p.at >= 2 && p.tokens[p.at-2].key == "pg_catalog" && p.tokens[p.at-1].key == "."
-	c := &Call{Name: strings.ToLower(p.identifier().Name), BuiltIn: builtIn}
+	name := p.functionName()
+	c := &Call{Name: strings.ToLower(name.Name), Written: name, BuiltIn: name.Schema == "pg_catalog"}
 	p.expect("(")
 	switch c.Name {
 	case "cast", "try_cast":

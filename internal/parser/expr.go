@@ -65,7 +65,7 @@ func (p *parser) above(minPrec int) (left Expr) {
 		left = p.postfix(p.primary())
 	}
 	for {
-		p.unwrapOperator()
+		left = p.unwrapOperator(left)
 		switch prec := infixPrecedence[p.peek(0).key]; {
 		case precZone > minPrec && p.take("at", "time", "zone"):
 			left = p.operation(first.Start, "timezone", p.above(precZone), left)
@@ -399,10 +399,21 @@ func (p *parser) collation() *Literal {
 	return &Literal{name.Span, StringLiteral, name.text}
 }
 
-// unwrapOperator replaces the tokens OPERATOR(pg_catalog.op), if they come next, by op.
-func (p *parser) unwrapOperator() {
-	if p.statements && p.sees("operator", "(", "pg_catalog", ".") && p.peek(5).key == ")" {
-		p.at += 5
-		p.tokens[p.at] = p.tokens[p.at-1]
+// ForeignOperator names the call that wraps the left operand of an operator outside of pg_catalog. Its
+// Written has the operator. No function can have this name, because it is not in lower case.
+const ForeignOperator = "OPERATOR"
+
+// unwrapOperator replaces the tokens OPERATOR(schema.op), if they come next, by op. It returns the
+// left operand.
+func (p *parser) unwrapOperator(left Expr) Expr {
+	if !p.statements || !p.sees("operator", "(") || p.peek(3).key != "." || p.peek(5).key != ")" {
+		return left
 	}
+	if p.peek(2).key != "pg_catalog" {
+		name := FunctionName{Schema: p.peek(2).text, Name: p.peek(4).text}
+		left = &Call{Span: *left.Pos(), Name: ForeignOperator, Written: name, Args: []Expr{left}, BuiltIn: true}
+	}
+	p.at += 5
+	p.tokens[p.at] = p.tokens[p.at-1]
+	return left
 }

@@ -133,7 +133,8 @@ func (p *parser) functionAlias(f *TableFunction) {
 }
 
 func (p *parser) tableFunction() *TableFunction {
-	f := &TableFunction{Name: strings.ToLower(p.identifier().Name)}
+	written := p.functionName()
+	f := &TableFunction{Name: strings.ToLower(written.Name), Written: written}
 	p.expect("(")
 	takesTable := p.sees("table")
 	p.until(")", func() {
@@ -208,7 +209,7 @@ func asFrom(e Expr) From {
 	case *Subquery:
 		return &DerivedTable{Span: e.Span, Query: e.Query}
 	case *Call:
-		f := &TableFunction{Span: e.Span, Name: e.Name, Args: e.Args, Named: e.Named}
+		f := &TableFunction{Span: e.Span, Name: e.Name, Written: e.Written, Args: e.Args, Named: e.Named}
 		if isBuiltInOverTable(f) {
 			convertTableArguments(f)
 		}

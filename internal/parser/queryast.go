@@ -113,6 +113,7 @@ type DerivedTable struct {
 type TableFunction struct {
 	Span
 	Name       string // in lower case
+	Written    FunctionName
 	Args       []Expr
 	Named      []SelectItem // arguments of the form name => value
 	Ordinality bool

@@ -8,7 +8,9 @@ import (
 	"fmt"
 	"net"
 
+	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/internal/base/memlimit"
+	"github.com/sabot-stream/sabot/internal/plan/mirror"
 	"github.com/sabot-stream/sabot/internal/sql/server"
 	"github.com/sabot-stream/sabot/internal/sql/session"
 	"github.com/sabot-stream/sabot/objstore/bucketurl"
@@ -77,6 +79,19 @@ func (b *Beside) HasUsers() bool { return b.server.Users != nil }
 
 // TLS returns the server's configuration, or nil if it has no certificate.
 func (b *Beside) TLS() *tls.Config { return b.server.TLS }
+
+// UseMirrorsOf lets queries read the job's mirrored tables from their databases. It must precede Serve.
+func (b *Beside) UseMirrorsOf(job *sabot.Job) {
+	outline, err := job.Plan()
+	if err != nil { // The job is about to be refused.
+		return
+	}
+	for _, n := range outline.Nodes {
+		if m, ok := n.Impl.(*mirror.Mirror); ok {
+			b.sessions.Mirrors = append(b.sessions.Mirrors, m)
+		}
+	}
+}
 
 // Serve starts to accept clients. It must be called at most once.
 //

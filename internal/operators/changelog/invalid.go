@@ -37,10 +37,20 @@ func invalidAt(c *objstate.Column, slot uint32) invalidRows {
 }
 
 // HasInvalidValue reports whether a stored row of the normalize operator n lacks its real value in one of
-// some columns. The table must have a key.
+// some columns.
 func HasInvalidValue(n *plan.Node, rows *segment.Rows, i int, columns []string) bool {
-	invalid := invalidAt(&rows.Cols[len(normalizedColumns(n))-2], uint32(i)).first()
-	return invalid != nil && (&batch.Batch{Invalid: invalid}).Unusable(columns) != nil
+	all := invalidAt(&rows.Cols[len(normalizedColumns(n))-2], uint32(i))
+	for k := range all {
+		if (&batch.Batch{Invalid: all[k:].first()}).Unusable(columns) != nil {
+			return true
+		}
+	}
+	return false
+}
+
+// CopiesOf returns how often the table has a stored row of the normalize operator n.
+func CopiesOf(n *plan.Node, rows *segment.Rows, i int) int64 {
+	return rows.Cols[len(normalizedColumns(n))-1].Ints[i]
 }
 
 // store writes r to a slot that has been touched.

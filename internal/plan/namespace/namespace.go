@@ -20,6 +20,7 @@ import (
 	"strings"
 
 	"github.com/sabot-stream/sabot/arrow/sqlstate"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/plan"
 )
 
@@ -34,6 +35,8 @@ const (
 	Materialized Kind = iota + 1
 	PlainView         // of a client
 	Table             // of a mirror without a destination
+	DatabaseView      // a plain view in the database of a mirror
+	Unmaintained      // a materialized view there; no name resolves to it
 	CopiedTable       // of a mirror with a destination
 	Declared          // a table or a plain view of the script
 )
@@ -68,9 +71,10 @@ type Catalog struct {
 	Relations []*Relation
 
 	// defaults has public, and the schema of each mirror that has no other, as is usual in MySQL.
-	defaults []string
-	byName   map[string][]*Relation // in lower case
-	byTarget map[plan.Target]*Relation
+	defaults     []string
+	byName       map[string][]*Relation // in lower case
+	byTarget     map[plan.Target]*Relation
+	unmaintained []*Relation
 }
 
 // Of returns the catalog of a plan, of which it uses the job's name, the script and the mirrors.
@@ -129,6 +133,18 @@ func (c *Catalog) addMirror(m plan.Mirror) {
 			schemas = append(schemas, t.Schema)
 		}
 		c.add(r)
+	}
+	for _, d := range m.Definitions {
+		r := &Relation{Schema: d.Schema, Name: d.Name, Target: plan.Target{Mirror: m.Name, Schema: d.Schema, Name: d.Name}}
+		switch d.Kind {
+		case connectors.ViewDefinition:
+			r.Kind = DatabaseView
+			c.add(r)
+		case connectors.MaterializedDefinition:
+			r.Kind = Unmaintained
+			c.unmaintained = append(c.unmaintained, r)
+			c.Schemas = append(c.Schemas, d.Schema)
+		}
 	}
 	if schemas = slices.Compact(schemas); len(schemas) == 1 {
 		c.defaults = append(c.defaults, schemas[0])
@@ -274,6 +290,12 @@ func (c *Catalog) Elsewhere(s Scope, id plan.Identifier) string {
 	for _, r := range c.byName[strings.ToLower(id.Name)] {
 		if r.Name == id.Name && s.sees(r) {
 			return " (did you mean " + r.Schema + "." + r.Name + "?)"
+		}
+	}
+	for _, r := range c.unmaintained {
+		if r.Name == id.Name && s.sees(r) {
+			return "; the database's materialized view " + r.Schema + "." + r.Name + " cannot be captured, so run its " +
+				"CREATE MATERIALIZED VIEW here too"
 		}
 	}
 	return ""

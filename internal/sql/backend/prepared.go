@@ -54,13 +54,13 @@ func (s *Session) Prepare(ctx context.Context, name string, st session.Statement
 		return nil, fail(st, duplicateStatement, "there is already a prepared statement %q", name)
 	}
 	s.CloseStatement(name)
-	st.Zone = s.Settings.Value("timezone")
 	p := &Prepared{Statement: st, created: clock.Real().Now()}
 	if st.Tree != nil {
 		if err := s.describe(ctx, p, declared); err != nil {
 			return nil, err
 		}
 	}
+	p.Zone = s.Settings.Value("timezone") // The first query of a session may have set its default.
 	if err := s.reserve(st, p.size()+int64(len(name))); err != nil {
 		return nil, err
 	}

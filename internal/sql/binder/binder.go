@@ -45,6 +45,8 @@ type Entry struct {
 	View  *View
 	// SystemColumns counts the last columns of Table that * omits, such as tableoid.
 	SystemColumns int
+	// Names replaces the name of each column of Table, unless it is nil. An empty name hides its column.
+	Names []string
 }
 
 // View is a query that is bound again wherever its name appears.
@@ -53,8 +55,10 @@ type View struct {
 	Query   *parser.Query
 	Columns []parser.Ident
 	Zone    string // the time zone of its literals; defaults to the session time zone
-	// Catalog resolves its names. It defaults to that of the statement, and must implement the same interfaces.
+	// Catalog resolves its names. It defaults to that of the statement.
 	Catalog Catalog
+	Origin  Origin
+	Problem error // why a view with an origin cannot be read; Query is then nil
 }
 
 // Env is the context of a statement.
@@ -126,8 +130,8 @@ type Binder struct {
 	*algebra.Columns
 	ReadsClock bool // a query depends on Env.Now
 	HasStar    bool // a select list has * or table.*
-	// NamesSourceEnum is set if the statement names an enum whose labels may change.
-	NamesSourceEnum bool
+	// UsesDatabase is set if the statement names a type or a function of another database, which may change it.
+	UsesDatabase bool
 	// Recursions must be computed in this order before a plan of the statement is built.
 	Recursions []Recursion
 
@@ -150,7 +154,8 @@ type Binder struct {
 	lowerBounds map[string]lowerBound // by column; see boundOf
 	vectorCasts []arrow.DataType      // the array types to which vectors have been cast
 
-	sawUnknownFunction bool // see IsBuiltIn
+	sawUnknownFunction bool          // see IsBuiltIn
+	refusal            *parser.Error // see refuse
 
 	unevaluated bool                    // Postgres would discard the current expression before it computes constants
 	unreadLists map[*parser.Select]bool // the queries of EXISTS

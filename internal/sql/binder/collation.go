@@ -19,7 +19,7 @@ import (
 // noteCollations records the defaults of the tables that a query reads, also through views, because
 // they apply to the strings that precede those tables too. Binding reports the names that it cannot find.
 func (b *Binder) noteCollations(q *parser.Query) {
-	isQueued := map[*parser.Query]bool{}
+	isQueued := map[any]bool{}
 	for views := []View{{Query: q, Catalog: b.env.Catalog}}; len(views) > 0; views = views[1:] {
 		catalog := views[0].Catalog
 		ctes, seen := map[string]bool{}, map[string]bool{}
@@ -39,8 +39,8 @@ func (b *Binder) noteCollations(q *parser.Query) {
 				seen[name] = true
 				if entry, _ := catalog.Relation(n.Name); entry.Table != nil {
 					b.noteCollation(entry.Table.Collation)
-				} else if entry.View != nil && !isQueued[entry.View.Query] && len(isQueued) < maxBlocks {
-					isQueued[entry.View.Query] = true
+				} else if entry.View != nil && !isQueued[entry.View.identity()] && len(isQueued) < maxBlocks {
+					isQueued[entry.View.identity()] = true
 					view := *entry.View
 					if view.Catalog == nil {
 						view.Catalog = catalog

@@ -49,7 +49,7 @@ func (k *block) applyDefinitions(row *parser.TypeName, items []item) {
 	if len(items) != len(row.Fields) {
 		k.fail(row, sqlstate.DatatypeMismatch, "there are %d column definitions for %d columns", len(row.Fields), len(items))
 	}
-	for i, definition := range cmp.Or(k.withSourceEnum(row), row).Children {
+	for i, definition := range cmp.Or(k.withSourceTypes(row), row).Children {
 		declared, err := definition.Type()
 		k.check(definition, sqlstate.UndefinedObject, err)
 		t := k.MustTypeOf(items[i].expr)

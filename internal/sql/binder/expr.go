@@ -76,7 +76,7 @@ func (k *block) replace(tree parser.Expr) (e plan.Expr, ok bool) {
 		}
 		k.fail(n, sqlstate.SyntaxError, "* can only be an item of the select list")
 	case *parser.Cast:
-		if t := k.withSourceEnum(n.Type); t != nil {
+		if t := k.withSourceTypes(n.Type); t != nil {
 			return k.expr(&parser.Cast{Span: n.Span, Of: n.Of, Type: t, Try: n.Try}), true
 		}
 	case *parser.Subquery:
@@ -179,6 +179,10 @@ func (k *block) call(c *parser.Call) (e plan.Expr, ok bool) {
 		return k.procTime(), true
 	case c.Name == "pg_typeof" && len(c.Args) == 1:
 		return k.typeNameOf(c.Args[0]), true
+	case c.Name == "current_setting" && len(c.Args) > 0:
+		return k.zoneSetting(c), true
+	case c.Name == parser.ForeignOperator:
+		return k.foreignOperand(c), true
 	case c.Name == "grouping":
 		return k.groupingCall(c), true
 	case c.Name == "regexp_matches" && !k.clause.sets: // in a condition, it is the kernel's predicate

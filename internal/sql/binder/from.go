@@ -98,7 +98,10 @@ func (b *Binder) tableRef(f *parser.TableRef, outer *scope) source {
 	entry, err := b.env.Catalog.Relation(f.Name)
 	b.check(f, sqlstate.UndefinedTable, err)
 	if entry.Table != nil {
-		return b.scan(entry.Table, name, f.Alias).hiding(entry.SystemColumns)
+		return b.scan(entry.Table, name, f.Alias, entry.Names...).hiding(entry.SystemColumns)
+	}
+	if entry.View.Problem != nil {
+		b.refuse(entry.View.Origin, f, entry.View.Problem)
 	}
 	height := parser.Height(entry.View.Query)
 	b.viewHeight += height
@@ -107,6 +110,10 @@ func (b *Binder) tableRef(f *parser.TableRef, outer *scope) source {
 		b.fail(f, sqlstate.TooComplex, "the views nest too deeply: make one of them a materialized view or a table")
 	}
 	source, catalog := b.source, b.env.Catalog
+	if entry.View.Origin.ID != "" {
+		b.SpendBytes(int64(len(entry.View.Source)))
+		defer b.blame(entry.View.Origin, f, source)
+	}
 	b.source = entry.View.Source
 	if entry.View.Catalog != nil {
 		b.env.Catalog = entry.View.Catalog
@@ -137,7 +144,8 @@ func (b *Binder) copyOf(r Relation) Relation {
 	return r
 }
 
-func (b *Binder) scan(t *algebra.Table, name string, alias parser.Alias) source {
+// scan reads a table. Any columns are as in Entry.Names.
+func (b *Binder) scan(t *algebra.Table, name string, alias parser.Alias, columns ...string) source {
 	n, names := b.Scan(t), table{name: name}
 	b.noteCollation(t.Collation)
 	for _, e := range n.Exprs {
@@ -155,7 +163,7 @@ func (b *Binder) scan(t *algebra.Table, name string, alias parser.Alias) source 
 		n.Exprs, b.procTimes[clock.Name] = slices.Delete(n.Exprs, i, i+1), true
 		n = n.Extend(b.Convert(clock, b.Type(clock.Name)).As(clock.Name))
 	}
-	return source{node: n, names: b.aliased(names, alias)}
+	return source{node: n, names: b.aliased(names.named(columns), alias)}
 }
 
 func (b *Binder) join(j *parser.Join, outer, lateral *scope) source {

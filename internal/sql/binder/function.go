@@ -16,6 +16,11 @@ type Function struct {
 	*parser.CreateFunction
 	Source string // the text that its positions refer to
 
+	// These fields are set only for a function of a DatabaseCatalog.
+	Catalog Catalog // resolves the names in its text
+	Origin  Origin
+	Problem error // why it cannot be called; may be nil
+
 	// External is nil for SQL. Otherwise, it takes the fields of Arguments and returns a Result. These
 	// are cast from and to the declared types.
 	External  *udf.External

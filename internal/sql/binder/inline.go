@@ -20,11 +20,11 @@ import (
 
 // invoke returns the value of a call. The rows of a set are a list.
 func (k *block) invoke(v invocation) plan.Expr {
-	isQuery := k.needsQuery(v.Function, map[*Function]bool{})
+	isQuery := k.needsQuery(v.Function, new([]*Function))
 	at := *v.at.Pos()
 	inBranch := slices.ContainsFunc(k.branches, func(b branch) bool { return b.Start <= at.Start && at.End <= b.End })
 	for _, known := range k.invoked {
-		isEqual := known.Function == v.Function && slices.EqualFunc(known.args, v.args, algebra.Equal)
+		isEqual := known.is(v.Function) && slices.EqualFunc(known.args, v.args, algebra.Equal)
 		if isEqual && (!known.inBranch || k.clause.name == "GROUP BY") {
 			return known.result
 		}
@@ -71,7 +71,7 @@ func allPresent(args []plan.Expr) plan.Expr {
 // inBody calls bind with a block in which only the parameters are visible, and with the arguments in their
 // declared types. With asColumns, arguments are columns or constants, as a subquery needs them.
 func (k *block) inBody(v invocation, asColumns bool, bind func(*block, *invocation)) {
-	if slices.Contains(k.inlining, v.Function) {
+	if slices.ContainsFunc(k.inlining, v.is) {
 		k.fail(v.at, sqlstate.Unsupported, "the function %q calls itself: use WITH RECURSIVE, or Python", v.Name.Name)
 	}
 	body := k.newBlock(v.at, algebra.Unit(), &scope{function: &v})
@@ -81,6 +81,10 @@ func (k *block) inBody(v invocation, asColumns bool, bind func(*block, *invocati
 	if k.viewHeight += parser.Height(v.CreateFunction); k.viewHeight > maxViewHeight {
 		k.fail(v.at, sqlstate.TooComplex, "the functions nest too deeply")
 	}
+	if v.Origin.ID != "" {
+		defer k.blame(v.Origin, v.at, source)
+	}
+	defer k.inCatalogOf(v.Function)()
 	k.source, k.inlining = v.Source, append(slices.Clip(inlining), v.Function)
 	if v.Query != nil {
 		k.noteBareNames(v.Query)
@@ -131,7 +135,7 @@ func (f *Function) plainBody(b *Binder) parser.Expr {
 			return false
 		}
 		_, isAggregate := aggfunc.Lookup(c.Name)
-		return isAggregate || b.returnsSet(c.Name) || slices.ContainsFunc(b.functionsNamed(c.Name), changesRows)
+		return isAggregate || b.returnsSet(c.Name) || slices.ContainsFunc(b.overloadsOf(c.Name, c.Written), changesRows)
 	}) {
 		return nil
 	}
@@ -147,15 +151,18 @@ func contains(tree parser.Statement, matches func(parser.Statement) bool) (found
 }
 
 // needsQuery reports whether inlining f may add a subquery.
-func (b *Binder) needsQuery(f *Function, seen map[*Function]bool) bool {
-	if f.Query == nil || seen[f] {
+func (b *Binder) needsQuery(f *Function, seen *[]*Function) bool {
+	if f.Query == nil || slices.ContainsFunc(*seen, f.is) {
 		return false
 	}
-	seen[f] = true
+	*seen = append(*seen, f)
+	defer b.inCatalogOf(f)()
 	e := f.plainBody(b)
 	return e == nil || contains(e, func(n parser.Statement) bool {
 		if c, ok := n.(*parser.Call); ok {
-			return slices.ContainsFunc(b.functionsNamed(c.Name), func(g *Function) bool { return b.needsQuery(g, seen) })
+			return slices.ContainsFunc(b.overloadsOf(c.Name, c.Written), func(g *Function) bool {
+				return b.needsQuery(g, seen)
+			})
 		}
 		_, isSubquery := n.(*parser.Subquery)
 		return isSubquery
@@ -206,12 +213,12 @@ func (k *block) valueOfRows(v *invocation) plan.Expr {
 
 // userTable binds a user-defined set-returning function in FROM as a lateral subquery.
 func (b *Binder) userTable(f *parser.TableFunction, lateral *scope) (_ source, ok bool) {
-	if !slices.ContainsFunc(b.functionsNamed(f.Name), func(f *Function) bool { return f.ReturnsSet }) {
+	if !slices.ContainsFunc(b.overloadsOf(f.Name, f.Written), func(f *Function) bool { return f.ReturnsSet }) {
 		return source{}, false
 	}
 	k := b.newBlock(f, algebra.Unit(), &scope{outer: lateral})
 	k.clause.name = "FROM"
-	v := k.resolveCall(&parser.Call{Span: f.Span, Name: f.Name, Args: f.Args, Named: f.Named})
+	v := k.resolveCall(&parser.Call{Span: f.Span, Name: f.Name, Written: f.Written, Args: f.Args, Named: f.Named})
 	if v == nil || !v.ReturnsSet {
 		return source{}, false
 	}

@@ -41,6 +41,6 @@ func (k *block) rowsOf(f *parser.TableFunction) []plan.Expr {
 		}
 		return lists
 	}
-	value := k.expr(&parser.Call{Span: f.Span, Name: f.Name, Args: f.Args})
+	value := k.expr(&parser.Call{Span: f.Span, Name: f.Name, Written: f.Written, Args: f.Args})
 	return []plan.Expr{plan.Call("array", value).As(k.New(f.Name, k.MustTypeOf(value)))}
 }

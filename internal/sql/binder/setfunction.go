@@ -241,7 +241,7 @@ func (b *Binder) timeSeries(in *algebra.Node, series plan.Expr, position string)
 
 // tableFunction binds a function in FROM, which may read the items to its left.
 func (b *Binder) tableFunction(f *parser.TableFunction, lateral *scope) source {
-	if f.Named != nil && b.functionsNamed(f.Name) == nil {
+	if f.Named != nil && b.overloadsOf(f.Name, f.Written) == nil {
 		positional := *f
 		positional.Args, positional.Named = b.positional(f, f.Name, f.Args, f.Named), nil
 		f = &positional
@@ -252,7 +252,7 @@ func (b *Binder) tableFunction(f *parser.TableFunction, lateral *scope) source {
 	var values []plan.Expr
 	position := b.New("ordinality", types.Int64)
 	if !b.returnsSet(f.Name) { // a scalar function has one row
-		values = []plan.Expr{k.expr(&parser.Call{Span: f.Span, Name: f.Name, Args: f.Args, Named: f.Named})}
+		values = []plan.Expr{k.expr(&parser.Call{Span: f.Span, Name: f.Name, Written: f.Written, Args: f.Args, Named: f.Named})}
 		k.deferred[position] = &deferred{at: f, value: plan.Lit(1)}
 	} else {
 		lists, fields := k.lists(f, f.Name, f.Args)

@@ -130,6 +130,10 @@ func (k *block) quantified(s *parser.Subquery, r Relation) quantifier {
 // subquery binds a subquery whose value is needed. One in GROUP BY is the same as the first with its text,
 // because keys are recognized by their columns.
 func (k *block) subquery(s *parser.Subquery) plan.Expr {
+	if call, name := settingIn(s); call != nil {
+		k.subqueryNames[s] = name
+		return k.expr(call)
+	}
 	text := s.In(k.source)
 	if first, ok := k.subqueries[text]; ok && k.clause.name == "GROUP BY" {
 		return first

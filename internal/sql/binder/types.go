@@ -150,16 +150,16 @@ func (b *Binder) duration(at node, v types.Value) time.Duration {
 	return time.Duration(us) * time.Microsecond
 }
 
-// withSourceEnum returns a copy of a type name in which the enums of other databases are resolved,
+// withSourceTypes returns a copy of a type name in which the types of other databases are resolved,
 // at any depth. It returns nil if there are none.
-func (b *Binder) withSourceEnum(name *parser.TypeName) *parser.TypeName {
+func (b *Binder) withSourceTypes(name *parser.TypeName) *parser.TypeName {
 	if _, err := name.Type(); err == nil {
 		return nil
 	}
 	resolved := *name
 	resolved.Children = slices.Clone(name.Children)
 	for i, child := range name.Children {
-		resolved.Children[i] = cmp.Or(b.withSourceEnum(child), child)
+		resolved.Children[i] = cmp.Or(b.withSourceTypes(child), child)
 	}
 	if !slices.Equal(resolved.Children, name.Children) {
 		return &resolved
@@ -167,30 +167,37 @@ func (b *Binder) withSourceEnum(name *parser.TypeName) *parser.TypeName {
 	if name.Children != nil || name.Defined != nil { // it is invalid for another reason
 		return nil
 	}
-	t := b.findEnum(name)
-	if t == nil {
+	if resolved.Defined = b.findType(name); resolved.Defined == nil {
 		return nil
 	}
-	b.NamesSourceEnum = true
-	resolved.Defined = &parser.UserType{Type: t}
+	b.UsesDatabase = true
 	return &resolved
 }
 
-// findEnum searches the columns that the statement has read, and then the catalog. The name may
-// omit any schema. The result is nil if there is no such enum.
-func (b *Binder) findEnum(name *parser.TypeName) arrow.DataType {
+// findType searches the columns that the statement has read, and then the catalog. The name may
+// omit any schema. The result is nil if there is no such enum or domain.
+func (b *Binder) findType(name *parser.TypeName) *parser.UserType {
 	matches := func(t arrow.DataType) bool {
 		schema, own := pgtypes.SplitName(t)
 		inSchema := name.Schema == "" || name.Schema == strings.ToLower(schema)
 		return types.IsEnum(t) && inSchema && name.Name == strings.ToLower(own)
 	}
 	if i := slices.IndexFunc(b.Enums(), matches); i >= 0 {
-		return b.Enums()[i]
+		return &parser.UserType{Type: b.Enums()[i]}
+	}
+	if catalog, ok := b.env.Catalog.(DatabaseCatalog); ok {
+		t, err := catalog.DatabaseType(name)
+		b.check(name, sqlstate.Unsupported, err)
+		if t != nil {
+			return t
+		}
 	}
 	if catalog, ok := b.env.Catalog.(SystemCatalog); ok {
 		t, err := catalog.FindType(matches)
 		b.check(name, sqlstate.SystemError, err)
-		return t
+		if t != nil {
+			return &parser.UserType{Type: t}
+		}
 	}
 	return nil
 }

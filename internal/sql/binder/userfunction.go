@@ -39,7 +39,7 @@ func (k *block) userCall(c *parser.Call) (e plan.Expr, ok bool) {
 // resolveCall chooses the overload that needs the cheapest implicit casts. It returns nil if the call
 // is left to a built-in function.
 func (k *block) resolveCall(c *parser.Call) (best *invocation) {
-	overloads := k.functionsNamed(c.Name)
+	overloads := k.overloadsOf(c.Name, c.Written)
 	if overloads == nil || c.BuiltIn {
 		return nil
 	}
@@ -73,16 +73,24 @@ func (k *block) resolveCall(c *parser.Call) (best *invocation) {
 		}
 		k.fail(c, sqlstate.UndefinedFunction, "there is no function %s(%s): did you mean %s?", c.Name,
 			strings.Join(given, ", "), overloads[0].Signature())
-	case err == nil && (prefersBuiltIn(c.Name, args, least) || slices.Contains(k.inlining, best.Function)):
+	case best.Catalog != nil && c.Written.Schema != "": // The schema rules out a built-in function.
+	case best.Catalog != nil && (best.repeatsBuiltIn() || (isAggregate && prefersBuiltIn(c.Name, args, least))):
+		return nil // pg_catalog comes first in the search path.
+	case err == nil && (prefersBuiltIn(c.Name, args, least) || slices.ContainsFunc(k.inlining, best.is)):
 		// For example, round(float8, int) is often defined in terms of the built-in round(numeric, int).
 		return nil
 	case err == nil && best.repeatsBuiltIn(): // Postgres would decide by the schemas, which Sabot ignores
 		k.fail(c, sqlstate.AmbiguousFunction, "%s is also a built-in function: rename yours, or write pg_catalog.%s",
 			best.Signature(), c.Name)
+	}
+	switch {
 	case isTied:
 		k.fail(c, sqlstate.AmbiguousFunction, "several functions %q take these arguments: cast them", c.Name)
+	case best.Problem != nil:
+		k.refuse(best.Origin, c, best.Problem)
+	case best.Catalog == nil:
+		k.check(c, sqlstate.InsufficientPrivilege, k.env.Catalog.(FunctionCatalog).UseFunction(best.Function))
 	}
-	k.check(c, sqlstate.InsufficientPrivilege, k.env.Catalog.(FunctionCatalog).UseFunction(best.Function))
 	return best
 }
 
@@ -153,6 +161,10 @@ func (k *block) costOf(v *invocation) (cost int) {
 	if v.args == nil {
 		return noCast
 	}
+	if v.Origin.ID != "" { // The type of a parameter may be a domain that cannot be used.
+		defer k.blame(v.Origin, v.at, k.source)
+	}
+	defer k.inCatalogOf(v.Function)()
 	for i, arg := range v.args {
 		to := k.declaredType(v.Parameters[i].Type)
 		switch {
@@ -232,7 +244,7 @@ func (b *Binder) declaredType(name *parser.TypeName) arrow.DataType {
 	if name == nil || isPolymorphic(name) {
 		return nil
 	}
-	t, _ := cmp.Or(b.withSourceEnum(name), name).Type() // as reports an unknown name
+	t, _ := cmp.Or(b.withSourceTypes(name), name).Type() // as reports an unknown name
 	return t
 }
 
@@ -247,6 +259,7 @@ func (k *block) as(e plan.Expr, name *parser.TypeName) plan.Expr {
 	switch {
 	case to == nil && (name == nil || isPolymorphic(name) || from.ID() == arrow.STRUCT):
 		return e
+	case k.withSourceTypes(name) != nil: // It may be a domain with constraints.
 	case arrow.TypeEqual(from, to) && e.Op != plan.OpLit && name.Defined == nil:
 		return e
 	case to != nil && isUntyped(e) && name.Defined == nil:

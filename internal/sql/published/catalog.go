@@ -12,6 +12,7 @@ import (
 type Catalog struct {
 	*view.Catalog
 	grants Grants
+	jobs   *Jobs
 }
 
 // CatalogOf returns the catalog of a job's commit. It returns nil if the commit is nil or hidden.
@@ -23,7 +24,7 @@ func (j *Jobs) CatalogOf(job string, commit *view.View) (*Catalog, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Catalog{c, j.Grants}, nil
+	return &Catalog{c, j.Grants, j}, nil
 }
 
 // Scope returns the scope of the user's names.
@@ -34,6 +35,9 @@ func (c *Catalog) Scope(path ...string) namespace.Scope {
 // Sees reports whether the user may query a relation, which may be nil. No other relation seems to
 // exist.
 func (c *Catalog) Sees(r *namespace.Relation) bool {
+	if r != nil && (r.Kind == namespace.DatabaseView || r.Kind == namespace.Unmaintained) {
+		return c.grants.Covers(c.Job) || c.DescribeView(r.Target) != nil
+	}
 	if r == nil || (r.Kind != namespace.PlainView && c.Views[r.Target] == nil && c.Tables[r.Target] == nil) {
 		return false
 	}
@@ -57,7 +61,7 @@ func (c *Catalog) Expand(t plan.Target) []plan.Target {
 		if r == nil || r.Kind != namespace.PlainView {
 			continue
 		}
-		for _, input := range r.Statement.Client.Bound.Targets() {
+		for _, input := range c.Plan.TargetsOf(r.Statement.Client) {
 			if !slices.Contains(all, input) {
 				all = append(all, input)
 			}

@@ -16,6 +16,7 @@ import (
 	"io"
 	"iter"
 	"slices"
+	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"golang.org/x/sync/errgroup"
@@ -41,6 +42,9 @@ type Jobs struct {
 
 	opened map[string]*view.View // nil for a job that does not exist
 	fixed  map[string]bool       // see Fix
+
+	DatabaseViews *DatabaseViews
+	describing    time.Duration // see maxDescribing
 }
 
 // Names lists the jobs of which the user may read anything.

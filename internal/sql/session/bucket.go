@@ -37,12 +37,19 @@ func (x *execution) describeJobView(ctx context.Context, job string, v *view.Mat
 
 // entryOf returns a relation of a job for the binder.
 func (s *snapshot) entryOf(found jobRelation) (entry binder.Entry, err error) {
+	if s.firstJob == nil {
+		s.firstJob = found.catalog
+	}
 	switch found.named.Kind {
 	case namespace.PlainView:
 		s.inlinesView = true
-		entry.View, err = s.plainView(found.job, found.named)
+		if entry.View, err = s.plainView(found.catalog, found.named); err == nil {
+			entry.View = s.inside(found, *entry.View)
+		}
+	case namespace.DatabaseView:
+		entry.View = s.databasesOf(found.catalog).View(found.named.Target)
 	case namespace.Table:
-		entry.Table, err = s.tableOfMirror(s.ctx, found.job, found.table)
+		entry.Table, err = s.tableOfMirror(s.ctx, found)
 	default:
 		entry.Table, err = s.tableOfView(s.ctx, found.job, found.view)
 	}

@@ -23,6 +23,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/sql/binder"
 	"github.com/sabot-stream/sabot/internal/sql/declared"
 	"github.com/sabot-stream/sabot/internal/sql/pgcatalog"
+	"github.com/sabot-stream/sabot/internal/sql/published"
 )
 
 // lookup returns the relation with a name. The caller holds the lock.
@@ -70,6 +71,7 @@ type snapshot struct {
 	numbered *parser.TableRef
 
 	pgCatalog     *pgcatalog.Catalog // nil until it is needed
+	firstJob      *published.Catalog // of the first relation that belongs to a job; may be nil
 	asJob         bool               // tables with connectors are sources that do not end
 	followsTables bool               // the query gets the changes of the session's tables
 }

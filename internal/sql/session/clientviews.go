@@ -128,8 +128,10 @@ func (x *execution) editJob(ctx context.Context) (tag string, isEdit bool, err e
 	}
 	var edited *published.Catalog
 	err = x.locked(ctx, func() (err error) {
-		edited, err = x.findEditedJob(ctx, name)
-		return err
+		if edited, err = x.findEditedJob(ctx, name); err != nil {
+			return err
+		}
+		return x.adoptDefaults(ctx, edited)
 	})
 	if err != nil || edited == nil {
 		return "", false, err
@@ -145,7 +147,7 @@ func (x *execution) editJob(ctx context.Context) (tag string, isEdit bool, err e
 	if err != nil {
 		return "", true, err
 	}
-	text := request.Statement{Text: x.Tree.Pos().In(x.Source), Zone: x.timeZone(), Follows: follows,
+	text := request.Statement{Text: x.Tree.Pos().In(x.Source), Zone: x.zoneOfView(job.plan), Follows: follows,
 		Path: plan.ListOf(x.Settings.SearchPath()...)}
 	e := x.DeferredEdits().pending.with(job.manifest.Job, x.Statement, text)
 	_, isFresh := x.Settings.MaxStaleness()

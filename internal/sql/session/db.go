@@ -17,6 +17,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors/option"
 	"github.com/sabot-stream/sabot/internal/control/fresh"
 	"github.com/sabot-stream/sabot/internal/parser"
+	"github.com/sabot-stream/sabot/internal/plan/mirror"
 	"github.com/sabot-stream/sabot/internal/sql/algebra"
 	"github.com/sabot-stream/sabot/internal/sql/binder"
 	"github.com/sabot-stream/sabot/internal/sql/declared"
@@ -46,6 +47,10 @@ type Options struct {
 	Job string
 	// DefaultJob is the database of the sessions whose Database names no job. It may be empty.
 	DefaultJob string
+
+	// Mirrors are those of DefaultJob. Queries read the columns that the job does not store from their
+	// databases. The owner's CREATE MIRROR does the same for any job that has such a mirror.
+	Mirrors []*mirror.Mirror
 
 	// Connectors are those that tables can name besides file, stdout, tick, view, python and nexmark, which are
 	// built in. Package connectors/all lists the others.
@@ -86,6 +91,9 @@ type DB struct {
 	polls     published.Polls      // has its own lock
 	admission *published.Admission // may be nil
 	exported  sync.Map             // *pinned by its name
+
+	databaseViews published.DatabaseViews
+	directReads   published.DirectReads
 }
 
 // Open returns a DB without tables.
@@ -98,6 +106,7 @@ func Open(opt Options) *DB {
 	}
 	db := &DB{opt: opt, opened: opt.Now(), mu: make(chan struct{}, 1), mirrors: map[string]*declared.Mirror{}}
 	db.connectors = declared.ConnectorsOf(opt.Connectors)
+	db.directReads = published.NewDirectReads()
 	cacheBytes := cmp.Or(max(0, opt.Memory)/2, 256<<20)
 	if opt.Shared > 0 {
 		cacheBytes, db.admission = min(cacheBytes, opt.Shared/2), published.NewAdmission(opt.Shared/2)
@@ -139,7 +148,9 @@ type Session struct {
 	deferred *Edits
 	// synced has the last sync of each job, whose commit a transaction may keep reading.
 	synced map[string]fresh.Result
-	chosen databaseChoice
+
+	hasDefaults bool // see adoptKnownDefaults
+	chosen      databaseChoice
 
 	User      string // only reported
 	Database  string // selects a job; it must be set before the first statement
@@ -290,7 +301,7 @@ func (x *execution) warn(message string) {
 }
 
 func (db *DB) jobs() *published.Jobs {
-	return &published.Jobs{Bucket: db.opt.Bucket, Only: db.opt.Job, Cache: db.cache}
+	return &published.Jobs{Bucket: db.opt.Bucket, Only: db.opt.Job, Cache: db.cache, DatabaseViews: &db.databaseViews}
 }
 
 // dropFunction removes a function, which may be nil.

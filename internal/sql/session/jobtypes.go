@@ -13,9 +13,7 @@ import (
 // FindType implements binder.SystemCatalog. It searches the views of jobs, because tools find their
 // enums in the catalog, and cast parameters to them.
 func (s *snapshot) FindType(matches func(arrow.DataType) bool) (found arrow.DataType, err error) {
-	switch s.Tree.(type) {
-	case *parser.Query, *parser.CopyOut, *parser.Subscribe, *parser.Describe, *parser.Explain:
-	default: // a table or view would keep the labels, which a job may change
+	if !s.runsOnce() { // a table or view would keep the labels, which a job may change
 		return nil, nil
 	}
 	search := func(columns *arrow.Schema) bool {
@@ -41,6 +39,15 @@ func (s *snapshot) FindType(matches func(arrow.DataType) bool) (found arrow.Data
 		}
 	}
 	return found, err
+}
+
+// runsOnce reports whether the statement is a query, which stores nothing.
+func (x *execution) runsOnce() bool {
+	switch x.Tree.(type) {
+	case *parser.Query, *parser.CopyOut, *parser.Subscribe, *parser.Describe, *parser.Explain:
+		return true
+	}
+	return false
 }
 
 // namedJobViews returns the columns of the views that the statement names. The caller holds the lock.

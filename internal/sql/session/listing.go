@@ -48,6 +48,11 @@ func (x *execution) listJobs(ctx context.Context) (l pgcatalog.Listing, err erro
 		if c == nil {
 			continue
 		}
+		if job == database {
+			if err := x.describeDatabaseViews(ctx, c); err != nil {
+				return l, err
+			}
+		}
 		relations := jobListing{x, c, database}.relations(ctx)
 		if job != database {
 			l.Relations = append(l.Relations, relations...)
@@ -84,6 +89,9 @@ func (l jobListing) relations(ctx context.Context) (all []pgcatalog.Relation) {
 		if r.IsMirrored() && l.Job != l.database {
 			continue
 		}
+		if r.Kind == namespace.DatabaseView && l.DescribeView(r.Target) == nil {
+			continue // No query could read it.
+		}
 		d := l.describe(ctx, r)
 		if share, ok := shares[d.JobView]; ok {
 			d.CPUShare = &share
@@ -102,6 +110,8 @@ func (l jobListing) describe(ctx context.Context, r *namespace.Relation) (d pgca
 		for _, column := range t.Key {
 			d.NotNull = append(d.NotNull, t.Schema.FieldIndices(column)...)
 		}
+	case namespace.DatabaseView:
+		return l.describeDatabaseView(r)
 	case namespace.PlainView:
 		d = pgcatalog.Relation{Kind: "view", Columns: columnsOfPlainView(l.Plan, r.Target.Name), Query: r.Statement.Query,
 			Comments: l.Plan.Script.CommentsOn(r.Target.Name)}
@@ -133,7 +143,7 @@ func (l jobListing) nameOf(t plan.Target) [2]string {
 // targetsOf returns the relations that the query of a view names, by their spellings.
 func (l jobListing) targetsOf(r *namespace.Relation, query string) map[plan.NameList]plan.Target {
 	if r.Statement != nil && r.Statement.Client.Bound != "" {
-		return r.Statement.Client.Bound.Targets()
+		return l.Plan.TargetsOf(r.Statement.Client)
 	}
 	tables, ok := tablesIn(query)
 	if !ok { // It has been redacted, and may name anything.

@@ -163,7 +163,9 @@ func (x *execution) planLookup(ctx context.Context, p *lookupPlan, shape *lookup
 	var names, r binder.Relation
 	b := catalog.binder()
 	err := x.locked(ctx, func() error {
-		x.scope.types.Resolve(x.Tree) // a type may have been replaced between admit and p.version
+		x.scope.types.Resolve(x.Tree)                   // a type may have been replaced between admit and p.version
+		found, _ := x.findInJobs(ctx, shape.table.Name) // viewToLookUp has found it
+		catalog.firstJob = found.catalog
 		var errNames, errRest error
 		if shape.names != nil {
 			names, errNames = catalog.binder().Query(shape.names)
@@ -171,7 +173,7 @@ func (x *execution) planLookup(ctx context.Context, p *lookupPlan, shape *lookup
 		r, p.page, errRest = b.QueryPage(shape.rest)
 		return errors.Join(errNames, errRest)
 	})
-	mayChange := b.ReadsClock || b.NamesSourceEnum || catalog.readsSession || catalog.calls != nil
+	mayChange := b.ReadsClock || b.UsesDatabase || catalog.readsSession || catalog.calls != nil
 	if err != nil || mayChange || b.Recursions != nil {
 		return err
 	}

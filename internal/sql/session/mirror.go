@@ -5,8 +5,12 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/apache/arrow-go/v18/arrow"
+
 	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/internal/parser"
+	"github.com/sabot-stream/sabot/internal/plan"
+	"github.com/sabot-stream/sabot/internal/plan/mirror"
 	"github.com/sabot-stream/sabot/internal/sql/algebra"
 	"github.com/sabot-stream/sabot/internal/sql/declared"
 	"github.com/sabot-stream/sabot/internal/sql/published"
@@ -24,7 +28,9 @@ func (x *execution) createMirror(c *parser.CreateMirror) error {
 		return x.errorAt(&c.Name, sqlstate.DuplicateTable, "there is already a mirror %q", m.Name)
 	}
 	x.db.mirrors[m.Name] = m
-	x.warn(fmt.Sprintf("the mirror %q copies nothing here, because that needs a job: use sabot run", m.Name))
+	if m.To != nil {
+		x.warn(fmt.Sprintf("the mirror %q copies nothing here, because that needs a job: use sabot run", m.Name))
+	}
 	return nil
 }
 
@@ -56,22 +62,78 @@ func errNotAView(t *view.MirroredTable) error {
 		"create one over the table", t.Name)
 }
 
-// tableOfMirror returns the rows that a job stores of a table in its database.
-func (x *execution) tableOfMirror(ctx context.Context, job string, t *view.MirroredTable) (*algebra.Table, error) {
+// tableOfMirror returns the rows that a job stores of a table, or else those in its database.
+func (x *execution) tableOfMirror(ctx context.Context, found jobRelation) (*algebra.Table, error) {
+	job, t := found.job, found.table
 	if x.subscription != nil {
 		return nil, errNotAView(t)
 	}
 	x.checkForFailure(ctx, job, t.Name)
-	explain := func(err error) error {
-		switch {
-		case errors.Is(err, view.ErrNotCaptured) && t.Problem != "":
-			return problem(outsideHistory, "the job cannot read table %s: %s", t.Name, x.visibleCause(job, t.Problem))
-		case errors.Is(err, view.ErrNotCaptured):
-			return problem(outsideHistory, "%v: create a materialized view that selects them", err)
-		case errors.Is(err, view.ErrIncomplete):
-			return problem(sqlstate.SerializationFailure, "%v", err)
-		}
-		return err
+	fallback := func(_ context.Context, reason error, _ *arrow.Schema, _ func(arrow.RecordBatch) bool) error {
+		return x.explainNotStored(job, t, reason)
 	}
-	return published.MirroredTable(t, explain), x.checkOnce(job, t.Name)
+	if direct, ok := x.db.directTable(found); ok {
+		x.watch(always)
+		fallback = func(ctx context.Context, _ error, columns *arrow.Schema, yield func(arrow.RecordBatch) bool) error {
+			return x.readDirectly(ctx, direct, columns, yield)
+		}
+	}
+	return published.MirroredTable(t, fallback), x.checkOnce(job, t.Name)
+}
+
+func (x *execution) explainNotStored(job string, t *view.MirroredTable, reason error) error {
+	switch {
+	case errors.Is(reason, view.ErrIncomplete):
+		return problem(sqlstate.SerializationFailure, "%v", reason)
+	case t.Problem != "":
+		return problem(outsideHistory, "the job cannot read table %s: %s", t.Name, x.visibleCause(job, t.Problem))
+	}
+	return problem(outsideHistory, "%v: create a materialized view that selects them. To read the database instead, "+
+		"connect to sabot run --sql, or pass the job's CREATE MIRROR statement to sabot sql -f", reason)
+}
+
+// directTable reports whether the DB can read a job's table from its database. The caller holds the lock.
+func (db *DB) directTable(found jobRelation) (t published.DirectTable, ok bool) {
+	p, target := found.catalog.Plan, found.named.Target
+	t.Listing = p.MirrorOf(target.Mirror)
+	t.Table, _ = t.Listing.Table(target.Schema, target.Name)
+	if m := db.mirrors[target.Mirror]; m != nil {
+		var err error
+		if t.Mirror, err = mirror.New(m.Name, m.From, m.To, m.Options); err != nil {
+			return t, false
+		}
+	}
+	for _, m := range db.opt.Mirrors {
+		if m.Name == target.Mirror && found.job == db.opt.DefaultJob {
+			t.Mirror = m
+		}
+	}
+	if t.Mirror == nil || t.Table.Suspect != nil || t.Mirror.From.Location() != p.Node(target.Mirror).Source.Identity {
+		return t, false
+	}
+	// This process may exclude more than the committed plan does.
+	_, ok = t.Mirror.Keep(plan.Mirror{Tables: []plan.MirrorTable{t.Table}})
+	return t, ok
+}
+
+func (x *execution) readDirectly(ctx context.Context, t published.DirectTable, columns *arrow.Schema,
+	yield func(arrow.RecordBatch) bool) error {
+	name := t.Table.Name()
+	if x.pinned != nil {
+		x.warn(fmt.Sprintf("table %s is read from its database, outside the snapshot of this transaction", name))
+	}
+	switch err := x.db.directReads.Read(ctx, x.env(), t, columns, yield); {
+	case err == nil:
+		return nil
+	case ctx.Err() != nil:
+		return context.Cause(ctx)
+	case errors.Is(err, published.ErrTooSlow):
+		return problem(sqlstate.LimitExceeded, "reading table %s from its database takes longer than %v: add a LIMIT, or "+
+			"create a materialized view that selects these columns", name, published.MaxDirectTime)
+	case errors.Is(err, published.ErrMigrated):
+		return problem(sqlstate.SerializationFailure, "table %s has changed in its database: try again once the job has "+
+			"listed it, within the mirror's discover_every", name)
+	default:
+		return x.inputFailed("table "+name+" from its database", err)
+	}
 }

@@ -115,6 +115,8 @@ type jobRelation struct {
 	named *namespace.Relation // nil if there is no such relation
 	view  *view.Materialized  // if it is one
 	table *view.MirroredTable // likewise
+
+	catalog *published.Catalog // that has the relation
 }
 
 // finder looks for a relation in a commit of a job. It returns nil if there is none.
@@ -129,7 +131,7 @@ func (find finder) in(c *published.Catalog) (jobRelation, error) {
 	if !c.Sees(r) {
 		return jobRelation{job: c.Job}, err
 	}
-	return jobRelation{job: c.Job, named: r, view: c.Views[r.Target], table: c.Tables[r.Target]}, nil
+	return jobRelation{job: c.Job, named: r, view: c.Views[r.Target], table: c.Tables[r.Target], catalog: c}, nil
 }
 
 func (x *execution) finderOf(name []parser.Ident) finder {
@@ -144,6 +146,9 @@ type opener func(ctx context.Context, job string, find finder) (jobRelation, err
 // findIn is the opener that never refreshes a job.
 func (x *execution) findIn(ctx context.Context, job string, find finder) (jobRelation, error) {
 	c, err := x.catalogOf(ctx, job)
+	if err == nil {
+		err = x.adoptDefaults(ctx, c)
+	}
 	if err != nil {
 		return jobRelation{}, err
 	}

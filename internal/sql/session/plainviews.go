@@ -38,7 +38,7 @@ func (n boundName) open(ctx context.Context, open opener) (jobRelation, error) {
 
 // plainView returns a client's plain view for the binder to inline. Its names keep their bindings,
 // and are subject to the grants of this session. The caller holds the lock.
-func (x *execution) plainView(job string, r *namespace.Relation) (*binder.View, error) {
+func (x *execution) plainView(c *published.Catalog, r *namespace.Relation) (*binder.View, error) {
 	s := r.Statement
 	if f, ok := x.fetched[r]; ok {
 		return f.value.(*binder.View), nil
@@ -51,9 +51,9 @@ func (x *execution) plainView(job string, r *namespace.Relation) (*binder.View, 
 	if x.bound == nil {
 		x.bound = map[*parser.Ident]boundName{}
 	}
-	targets := s.Client.Bound.Targets()
+	targets := c.Plan.TargetsOf(s.Client)
 	for _, table := range parser.TablesOf(created.Query) {
-		x.bound[&table.Name[0]] = boundName{job, r, targets[parser.Spelling(table.Name)]}
+		x.bound[&table.Name[0]] = boundName{c.Job, r, targets[parser.Spelling(table.Name)]}
 	}
 	v := &binder.View{Source: s.Text, Query: created.Query, Columns: created.Columns, Zone: cmp.Or(s.Client.Zone, "UTC")}
 	x.fetched[r] = fetched{value: v}

@@ -55,15 +55,20 @@ func (x *execution) refreshTemporary(ctx context.Context, name []parser.Ident) e
 // findToRead is like findInJobs for a relation whose rows the statement reads. It applies
 // max_staleness.
 func (x *execution) findToRead(ctx context.Context, name []parser.Ident) (jobRelation, error) {
+	return x.openToRead(func(open opener) (jobRelation, error) { return x.searchJobs(ctx, name, open) })
+}
+
+// openToRead is like findToRead for any kind of search.
+func (x *execution) openToRead(search func(opener) (jobRelation, error)) (jobRelation, error) {
 	limit, mustBeFresh := x.Settings.MaxStaleness()
 	if !x.readsRows() || (!mustBeFresh && x.pinned == nil) {
-		return x.findInJobs(ctx, name)
+		return search(x.findIn)
 	}
 	open := x.findIn
 	if mustBeFresh {
 		open = x.afterSync(fresh.Options{MaxStaleness: limit})
 	}
-	found, err := x.searchJobs(ctx, name, func(ctx context.Context, job string, find finder) (jobRelation, error) {
+	found, err := search(func(ctx context.Context, job string, find finder) (jobRelation, error) {
 		if !x.jobs.IsFixed(job) {
 			if found, err := open(ctx, job, find); found.named == nil {
 				return found, err

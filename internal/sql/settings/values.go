@@ -1,6 +1,7 @@
 package settings
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -16,6 +17,7 @@ import (
 // maps, so a copy is a snapshot.
 type Values struct {
 	initial, changed, local map[string]string // by name in lower case; a later map overrides an earlier one
+	ofDatabase              map[string]string // see SetDefault
 	fixed                   bool              // see FixModes
 }
 
@@ -52,7 +54,7 @@ func (v Values) find(key string) (definition, error) {
 func (v Values) Get(name string) (spelled, value string, err error) {
 	key := strings.ToLower(name)
 	d, err := v.find(key)
-	for _, m := range []map[string]string{v.local, v.changed, v.initial} {
+	for _, m := range []map[string]string{v.local, v.changed, v.initial, v.ofDatabase} {
 		if value, ok := m[key]; ok {
 			return d.name, value, nil
 		}
@@ -94,7 +96,32 @@ func (v *Values) Set(name string, values ...string) error {
 	}
 	v.changed, v.local = with(v.changed, key, value), maps.Clone(v.local)
 	delete(v.local, key)
+	if values == nil {
+		delete(v.changed, key)
+	}
 	return nil
+}
+
+// SetDefault gives a setting the value that applies unless the session has chosen one. The key must
+// be in lower case. An empty value restores the built-in default.
+func (v *Values) SetDefault(key, value string) error {
+	value = cmp.Or(value, definitions()[key].initial)
+	if value == cmp.Or(v.ofDatabase[key], definitions()[key].initial) {
+		return nil
+	}
+	value, err := v.normalize(key, []string{value})
+	if err == nil {
+		v.ofDatabase = with(v.ofDatabase, key, value)
+	}
+	return err
+}
+
+// HasDefaultsOf reports whether SetDefault has given two sets of values the same defaults.
+func (v Values) HasDefaultsOf(other Values) bool { return maps.Equal(v.ofDatabase, other.ofDatabase) }
+
+// IsChosen reports whether the session has set a value. The key must be in lower case.
+func (v Values) IsChosen(key string) bool {
+	return cmp.Or(v.local[key], v.changed[key], v.initial[key]) != ""
 }
 
 // SetLocal is like Set, but Commit undoes it.
@@ -128,7 +155,7 @@ func (v *Values) normalize(key string, values []string) (string, error) {
 	case d.parse == nil:
 		return "", problem(sqlstate.ReadOnlySetting, "the setting %q cannot be changed", d.name)
 	case values == nil:
-		return Values{initial: v.initial}.Value(key), nil
+		return Values{initial: v.initial, ofDatabase: v.ofDatabase}.Value(key), nil
 	}
 	written := strings.Join(values, ", ")
 	value, ok := d.parse(written)

@@ -19,12 +19,13 @@ import (
 // clientTables is a job over the tables a and b. Its script reads only the column v of a.
 type clientTables struct {
 	mirrorRig
-	job *runtest.Process
-	v   int
+	job        *runtest.Process
+	v          int
+	isDeclared bool // views follow only the renames in a mirror
 }
 
 func newClientTables(t *testing.T, exec func(...string), source string, isDeclared bool) *clientTables {
-	r := &clientTables{}
+	r := &clientTables{isDeclared: isDeclared}
 	r.exec = exec
 	script := "create mirror db from (" + source + ");"
 	if isDeclared {
@@ -123,9 +124,13 @@ func (r *clientTables) renameColumn(inOtherSession func(...string)) {
 	r.exec("update a set w = 4", "alter table a rename w to renamed")
 	inOtherSession("begin", "select txid_current()")
 	r.start()
-	r.awaitView("failed")
 	inOtherSession("commit")
 	r.awaitFresh("whole", "1,1,4")
+	if r.isDeclared {
+		r.awaitView("failed")
+	} else {
+		r.awaitFresh("k", "4")
+	}
 }
 
 func (r *clientTables) migrateDuringBuild(inOtherSession func(...string)) {
@@ -135,7 +140,11 @@ func (r *clientTables) migrateDuringBuild(inOtherSession func(...string)) {
 		r.start()
 		r.awaitView("present")
 		inOtherSession(c[1], "commit")
-		r.awaitView("absent")
+		if c[0] == "a" && !r.isDeclared {
+			r.awaitFresh("k", "3")
+		} else {
+			r.awaitView("absent")
+		}
 		r.expectProgress()
 		r.job.Kill()
 	}

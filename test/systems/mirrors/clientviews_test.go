@@ -22,8 +22,8 @@ func (r *mirrorRig) send(script string) {
 }
 
 // migrateUnderClientViews changes tables while clients create and replace their views.
-// retype widens the column b of a table.
-func migrateUnderClientViews(r *mirrorRig, exec func(...string), retype, newKey string) {
+// retype widens the column b of a table. Views follow a rename only if the server has ids of columns.
+func migrateUnderClientViews(r *mirrorRig, exec func(...string), hasIDs bool, retype, newKey string) {
 	for _, table := range []string{"shared", "own"} {
 		exec("create table "+table+" (id int primary key, a int not null, b int, z int)",
 			"insert into "+table+" values (1, 1, 10, 5), (2, 2, 20, 6)")
@@ -36,6 +36,14 @@ func migrateUnderClientViews(r *mirrorRig, exec func(...string), retype, newKey 
 		r.T.Helper()
 		r.expect("set max_staleness = 0; set search_path = meters;"+query, want)
 	}
+	expectAfterRename := func(view, want string) {
+		r.T.Helper()
+		if hasIDs {
+			expect("table "+view, want)
+		} else {
+			r.expectError("refresh materialized view meters."+view, "has failed, and so cannot be refreshed")
+		}
+	}
 	for _, table := range []string{"shared", "own"} {
 		r.send(fmt.Sprintf(`create materialized view meters.a_%s as select sum(a) from %[1]s;
 			create materialized view meters.b_%[1]s as select max(b) from %[1]s`, table))
@@ -43,7 +51,7 @@ func migrateUnderClientViews(r *mirrorRig, exec func(...string), retype, newKey 
 		expect("table b_"+table, "5000000000")
 
 		exec("alter table "+table+" rename column a to c", "update "+table+" set c = c + 10")
-		r.expectError("refresh materialized view meters.a_"+table, "and so cannot be refreshed")
+		expectAfterRename("a_"+table, "23")
 		r.send(fmt.Sprintf("create or replace materialized view meters.a_%s as select sum(c) from %[1]s", table))
 		expect("table a_"+table, "23")
 		expect("table script", "12")
@@ -66,7 +74,7 @@ func migrateUnderClientViews(r *mirrorRig, exec func(...string), retype, newKey 
 	r.more += "create materialized view added as select min(z) from shared;"
 	job = r.background(run.Run)
 	r.await(func() string { return mismatch(r.ask("set max_staleness = 0; table meters.added"), "6") }, job)
-	r.expectError("refresh materialized view meters.a_shared", "view meters.a_shared has failed")
+	expectAfterRename("a_shared", "23")
 	expect("table a_own", "30")
 	expect("table script", "12")
 	job.Kill()
@@ -77,7 +85,7 @@ func TestMigrationsUnderClientViewsInPostgres(t *testing.T) {
 	t.Parallel()
 	t.Cleanup(db.DropSlots)
 	r := newOnDemandRig(t, fmt.Sprintf("connector = 'postgres', url = '%s', create = true", db.URL))
-	migrateUnderClientViews(r, db.Exec, "alter table %s alter b type bigint",
+	migrateUnderClientViews(r, db.Exec, true, "alter table %s alter b type bigint",
 		"alter table own drop constraint own_pkey, add primary key (c)")
 }
 
@@ -87,7 +95,7 @@ func TestMigrationsUnderClientViewsInMySQL(t *testing.T) {
 	db := server.Get(t).Database(t)
 	t.Parallel()
 	r := newOnDemandRig(t, fmt.Sprintf("connector = 'mysql', url = '%s'", db.URL))
-	migrateUnderClientViews(r, db.Exec, "alter table %s modify b bigint",
+	migrateUnderClientViews(r, db.Exec, false, "alter table %s modify b bigint",
 		"alter table own drop primary key, add primary key (c)")
 }
 

@@ -17,6 +17,7 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors/all"
 	"github.com/sabot-stream/sabot/internal/plan"
+	"github.com/sabot-stream/sabot/internal/sql/session"
 	"github.com/sabot-stream/sabot/internal/testutil/runtest"
 	"github.com/sabot-stream/sabot/internal/testutil/servertest"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
@@ -30,6 +31,7 @@ type mirrorRig struct {
 	from, to *servertest.Database // from is nil for MySQL, and both are nil after newOnDemandRig
 	options  string               // of the mirror, after its tables
 	more     string               // further statements
+	sessions *session.DB          // for ask, which opens its own if this is nil
 
 	// Only newRigOn sets these fields, which describe the source.
 	server  string // postgres, mysql or mariadb

@@ -41,8 +41,11 @@ func (r *mirrorRig) setViews(views ...string) {
 
 // ask returns the sorted rows of a query over the bucket, or its error. Without grants, it may read everything.
 func (r *mirrorRig) ask(query string, grants ...string) string {
-	db := session.Open(session.Options{Bucket: r.Bucket})
-	defer db.Close()
+	db := r.sessions
+	if db == nil {
+		db = session.Open(session.Options{Bucket: r.Bucket})
+		defer db.Close()
+	}
 	sess := db.ClientSession()
 	if grants != nil {
 		sess.Restrict(grants)

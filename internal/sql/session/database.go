@@ -1,0 +1,212 @@
+package session
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/control/clientview"
+	"github.com/sabot-stream/sabot/internal/expr/strfunc"
+	"github.com/sabot-stream/sabot/internal/parser"
+	"github.com/sabot-stream/sabot/internal/plan"
+	"github.com/sabot-stream/sabot/internal/plan/namespace"
+	"github.com/sabot-stream/sabot/internal/sql/binder"
+	"github.com/sabot-stream/sabot/internal/sql/pgcatalog"
+	"github.com/sabot-stream/sabot/internal/sql/published"
+	"github.com/sabot-stream/sabot/internal/sql/sourcedb"
+)
+
+// A session has the default settings and the definitions of the database that its job mirrors. It
+// takes them from the job's plan, and does not list the bucket merely to find out whether there are any.
+
+// adoptKnownDefaults is adoptDefaults before the first query, which may read no relation, and
+// before SHOW of such a setting.
+func (x *execution) adoptKnownDefaults(ctx context.Context) {
+	show, isShow := x.Tree.(*parser.Show)
+	asks := isShow && (strings.EqualFold(show.Name, "timezone") || show.Name == "search_path")
+	_, isQuery := x.Tree.(*parser.Query)
+	if x.jobs.Bucket == nil || (!asks && (x.hasDefaults || !isQuery)) {
+		return
+	}
+	x.hasDefaults = true
+	_ = x.locked(ctx, func() error { // A statement that needs the job reports the error.
+		job, _ := x.knownDatabase(ctx)
+		if asks {
+			job, _ = x.database(ctx)
+		}
+		c, _ := x.catalogOf(ctx, job)
+		return x.adoptDefaults(ctx, c)
+	})
+}
+
+// adoptDefaults takes the time zone and the search path from a job, if that is the session's
+// database. If they change, the binding starts over. c may be nil. The caller holds the lock.
+func (x *execution) adoptDefaults(ctx context.Context, c *published.Catalog) error {
+	if x.outdated { // The binder ignores some errors, and must not continue with the earlier zone.
+		return errOutdated
+	}
+	if c == nil {
+		return nil
+	}
+	defaults, next := c.Plan.Defaults(), x.Settings
+	// CREATE reports an unknown zone; see zoneOfView.
+	_ = next.SetDefault("timezone", defaults.TimeZone)
+	_ = next.SetDefault("search_path", pathSetting(defaults.SearchPath))
+	if next.HasDefaultsOf(x.Settings) {
+		return nil
+	}
+	if database, err := x.database(ctx); database != c.Job {
+		return err
+	}
+	x.Settings, x.outdated = next, true
+	return errOutdated
+}
+
+// pathSetting returns the search_path for the schemas of a database, or "" for the usual ones. It
+// always has public, which leads to the job's own views.
+func pathSetting(schemas []string) string {
+	if !slices.Contains(schemas, namespace.Public) {
+		schemas = append(slices.Clip(schemas), namespace.Public)
+	}
+	if len(schemas) == 1 {
+		return ""
+	}
+	var quoted []string
+	for _, schema := range schemas {
+		quoted = append(quoted, strfunc.QuoteIdentifier(schema))
+	}
+	return strings.Join(quoted, ", ")
+}
+
+// zoneOfView returns plan.Client.Zone for a statement that edits a job.
+func (x *execution) zoneOfView(p *plan.Plan) string {
+	if x.Settings.IsChosen("timezone") {
+		return x.timeZone()
+	}
+	return p.Defaults().TimeZone
+}
+
+// databasesOf returns the definitions of a job, as the statement's own text sees them.
+func (s *snapshot) databasesOf(c *published.Catalog) sourcedb.Databases {
+	read := func(t plan.Target) (binder.Entry, error) {
+		found, err := s.openToRead(func(open opener) (jobRelation, error) {
+			return open(s.ctx, c.Job, func(c *published.Catalog) (*namespace.Relation, error) { return c.Find(t), nil })
+		})
+		s.check(0)
+		if err != nil {
+			return binder.Entry{}, err
+		}
+		if found.table == nil {
+			return binder.Entry{}, problem(sqlstate.InsufficientPrivilege, "it reads a table that this session cannot query")
+		}
+		s.inlinesView = true
+		return s.entryOf(found)
+	}
+	return sourcedb.Databases{Mirrors: c.Plan.Mirrors, Path: c.SearchPath(s.searchPath()), Edition: plan.CurrentNames,
+		Read: read}
+}
+
+// databases returns the functions and types that the statement can name. Their text may reveal any
+// table, so they need a grant for the whole job.
+func (s *snapshot) databases(mayOpen bool) sourcedb.Databases {
+	c := s.firstJob
+	if c == nil && mayOpen {
+		c, _ = s.databaseCatalog(s.ctx) // The binder reports an unknown name.
+	}
+	if c == nil || len(c.Plan.Mirrors) == 0 || !s.grants.Covers(c.Job) || s.adoptDefaults(s.ctx, c) != nil {
+		return sourcedb.Databases{}
+	}
+	return s.databasesOf(c)
+}
+
+// DatabaseFunctions implements binder.DatabaseCatalog.
+func (s *snapshot) DatabaseFunctions(name parser.FunctionName) []*binder.Function {
+	if s.jobs.Bucket == nil || name.Schema == "pg_catalog" || name.Schema == "information_schema" {
+		return nil
+	}
+	isUnknown := s.firstJob == nil && !pgcatalog.InPostgres(name.Name) && !binder.IsBuiltIn(name.Name)
+	return s.databases(isUnknown || name.Schema != "").DatabaseFunctions(name)
+}
+
+// DatabaseType implements binder.DatabaseCatalog.
+func (s *snapshot) DatabaseType(name *parser.TypeName) (*parser.UserType, error) {
+	if !s.runsOnce() {
+		return nil, nil
+	}
+	return s.databases(true).DatabaseType(name)
+}
+
+// insideView is the binder.Catalog of a client's plain view, which sees its own edition of the names.
+type insideView struct {
+	*snapshot
+	own sourcedb.Databases
+}
+
+// inside returns a plain view with that catalog.
+func (s *snapshot) inside(found jobRelation, view binder.View) *binder.View {
+	client, own := found.named.Statement.Client, s.databasesOf(found.catalog)
+	own.Path = found.catalog.SearchPath(clientview.PathOf(found.job, client))
+	own.Edition = client.Edition
+	view.Catalog = insideView{s, own}
+	return &view
+}
+
+// Relation implements binder.Catalog.
+func (v insideView) Relation(name []parser.Ident) (binder.Entry, error) {
+	entry, err := v.snapshot.Relation(name)
+	target := v.bound[&name[0]].target
+	if err != nil || target.Mirror == "" {
+		return entry, err
+	}
+	if entry.Table == nil {
+		return binder.Entry{View: cmp.Or(v.own.View(target), entry.View)}, nil
+	}
+	t, _ := (&plan.Plan{Mirrors: v.own.Mirrors}).MirrorOf(target.Mirror).Table(target.Schema, target.Name)
+	entry.Names = sourcedb.ColumnNames(t, v.own.Edition, entry.Table.Schema, connectors.Identity{})
+	return entry, nil
+}
+
+// DatabaseFunctions implements binder.DatabaseCatalog.
+func (v insideView) DatabaseFunctions(name parser.FunctionName) []*binder.Function {
+	return v.own.DatabaseFunctions(name)
+}
+
+// DatabaseType implements binder.DatabaseCatalog.
+func (v insideView) DatabaseType(name *parser.TypeName) (*parser.UserType, error) {
+	return v.own.DatabaseType(name)
+}
+
+// describeDatabaseViews fills the cache of published.Catalog.DescribeView, oldest first, while other
+// statements can run. The caller holds the lock.
+func (x *execution) describeDatabaseViews(ctx context.Context, c *published.Catalog) error {
+	type viewsOfDatabase struct{}
+	_, err := fetch(x, viewsOfDatabase{}, func() (struct{}, error) {
+		for _, m := range c.Plan.Mirrors {
+			for _, d := range m.Definitions {
+				if d.Kind == connectors.ViewDefinition && ctx.Err() == nil {
+					c.DescribeView(plan.Target{Mirror: m.Name, Schema: d.Schema, Name: d.Name})
+				}
+			}
+		}
+		return struct{}{}, context.Cause(ctx)
+	})
+	return err
+}
+
+// describeDatabaseView returns the entry of pg_catalog for a view of a mirrored database.
+func (l jobListing) describeDatabaseView(r *namespace.Relation) pgcatalog.Relation {
+	d := pgcatalog.Relation{Schema: r.Schema, Name: r.Name, Kind: "view", Columns: arrow.NewSchema(nil, nil)}
+	if described := l.DescribeView(r.Target); described != nil {
+		d.Columns = described.Columns
+	}
+	if l.x.grants.Covers(l.Job) {
+		view, _ := l.Plan.MirrorOf(r.Target.Mirror).View(r.Schema, r.Name)
+		d.Query = view.SQL
+	}
+	return d
+}

@@ -1,0 +1,67 @@
+package sourcedb
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/sabot-stream/sabot/internal/parser"
+	"github.com/sabot-stream/sabot/internal/plan"
+	"github.com/sabot-stream/sabot/internal/sql/binder"
+)
+
+// ReadFunc returns a mirrored table as a statement reads it, with the current names of its columns.
+type ReadFunc func(plan.Target) (binder.Entry, error)
+
+// MaintainedFunc returns the job's own view for a materialized view of the database, which saves
+// computing that again. The entry is zero unless both have the same name and query.
+type MaintainedFunc func(plan.MirrorDefinition) (binder.Entry, error)
+
+// Databases holds the definitions that the text of a statement can use. The zero value has none.
+type Databases struct {
+	Mirrors    []plan.Mirror
+	Path       []string // the search path; nil: that of each database
+	Edition    plan.Edition
+	Read       ReadFunc
+	Maintained MaintainedFunc // may be nil
+}
+
+func (d Databases) scopeIn(m plan.Mirror) scope {
+	s := scope{mirror: m, read: d.Read, maintained: d.Maintained, path: d.Path, edition: d.Edition}
+	if s.path == nil {
+		s.path = m.SearchPath
+	}
+	return s
+}
+
+// View returns the view that has a current name, or nil.
+func (d Databases) View(t plan.Target) *binder.View {
+	m := (&plan.Plan{Mirrors: d.Mirrors}).MirrorOf(t.Mirror)
+	view, found := m.View(t.Schema, t.Name)
+	if !found {
+		return nil
+	}
+	inlined := d.scopeIn(m).view(view)
+	for i, name := range view.AsTable().ColumnsIn(d.Edition, view.Columns) {
+		id := plan.Identifier{Name: cmp.Or(name, view.Columns[i]), Quoted: true}
+		inlined.Columns = append(inlined.Columns, parser.Ident{Identifier: id})
+	}
+	return inlined
+}
+
+// DatabaseFunctions implements binder.DatabaseCatalog. A call is ambiguous if two databases have the function.
+func (d Databases) DatabaseFunctions(name parser.FunctionName) (overloads []*binder.Function) {
+	for _, m := range d.Mirrors {
+		overloads = slices.Concat(overloads, d.scopeIn(m).DatabaseFunctions(name))
+	}
+	return overloads
+}
+
+// DatabaseType implements binder.DatabaseCatalog.
+func (d Databases) DatabaseType(name *parser.TypeName) (*parser.UserType, error) {
+	for _, m := range d.Mirrors {
+		if t, err := d.scopeIn(m).DatabaseType(name); t != nil || err != nil {
+			return t, err
+		}
+	}
+	return nil, nil
+}

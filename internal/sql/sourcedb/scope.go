@@ -1,0 +1,262 @@
+package sourcedb
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
+	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/control/clientview"
+	"github.com/sabot-stream/sabot/internal/parser"
+	"github.com/sabot-stream/sabot/internal/plan"
+	"github.com/sabot-stream/sabot/internal/sql/algebra"
+	"github.com/sabot-stream/sabot/internal/sql/binder"
+)
+
+// scope resolves the names of one text in a database. It is also the binder.Catalog of a definition.
+type scope struct {
+	mirror     plan.Mirror
+	read       ReadFunc
+	maintained MaintainedFunc
+	path       []string
+	edition    plan.Edition
+	owners     []string // all of them must be allowed to read a relation
+}
+
+// inside returns the scope of a definition's text.
+func (s scope) inside(d plan.MirrorDefinition) scope {
+	s.edition = plan.CurrentNames
+	if d.Kind != connectors.FunctionDefinition {
+		// The server has qualified all names. A view lends the privileges of its owner to its readers.
+		s.path, s.owners = nil, []string{d.Owner}
+		return s
+	}
+	s.owners = append(slices.Clip(s.owners), d.Owner)
+	if d.Path != nil {
+		s.path = d.Path
+	} else if len(s.path) == 0 || slices.Equal(s.path, []string{"pg_catalog"}) { // The caller has been deparsed.
+		s.path = s.mirror.SearchPath
+	}
+	return s
+}
+
+// schemas returns those in which to look for a name, whose own schema may be empty.
+func (s scope) schemas(schema string) []string {
+	if schema == "" {
+		return s.path
+	}
+	return []string{schema}
+}
+
+// Relation implements binder.Catalog.
+func (s scope) Relation(name []parser.Ident) (binder.Entry, error) {
+	qualifier, own := "", name[len(name)-1].Normalized()
+	if len(name) > 1 {
+		qualifier = name[len(name)-2].Normalized()
+	}
+	for _, schema := range s.schemas(qualifier) {
+		for _, owner := range s.owners {
+			if slices.Contains(s.mirror.Denied[owner], connectors.TableName{Schema: schema, Table: own}) {
+				return binder.Entry{}, problem(sqlstate.InsufficientPrivilege, "it would read %s.%s for the role %q, "+
+					"which may not select all of its rows and columns", schema, own, owner)
+			}
+		}
+		if t, ok := s.mirror.Table(schema, own); ok {
+			return s.read(s.mirror.TargetOf(t))
+		}
+		if d, ok := s.mirror.View(schema, own); ok {
+			return s.entryOf(d)
+		}
+	}
+	return binder.Entry{}, problem(sqlstate.UndefinedTable, "it reads %s, which is not among the tables of mirror %q",
+		strings.TrimPrefix(qualifier+"."+own, "."), s.mirror.Name)
+}
+
+// entryOf returns a view. A materialized one stands for its query too, because the log does not have its rows.
+func (s scope) entryOf(d plan.MirrorDefinition) (binder.Entry, error) {
+	mayReadAll := len(s.mirror.Denied[d.Owner]) == 0 // The job has not checked its own view for that role.
+	if d.Kind == connectors.MaterializedDefinition && s.maintained != nil && mayReadAll {
+		if entry, err := s.maintained(d); entry.Table != nil || err != nil {
+			return entry, err
+		}
+	}
+	return binder.Entry{View: s.view(d)}, nil
+}
+
+func (s scope) view(d plan.MirrorDefinition) *binder.View {
+	view := &binder.View{Source: d.SQL, Catalog: s.inside(d), Origin: originOf(d)}
+	view.Query, view.Problem = parse[*parser.Query](d)
+	return view
+}
+
+// File implements binder.Catalog.
+func (scope) File(*parser.FileRef) (*algebra.Table, error) {
+	return nil, problem(sqlstate.InsufficientPrivilege, "permission denied: it names a file")
+}
+
+// UseSink implements binder.SinkCatalog.
+func (scope) UseSink(*parser.SinkRef) error {
+	return problem(sqlstate.InsufficientPrivilege, "permission denied: it writes late rows to a table")
+}
+
+// find returns the definitions that a name may denote, in the order of the path. Those that are newer
+// than the statement are separate.
+func (s scope) find(schema string, equal func(a, b string) bool, name string, kinds ...connectors.DefinitionKind) (
+	known, newer []plan.MirrorDefinition) {
+	for _, schema := range s.schemas(schema) {
+		for _, d := range s.mirror.Definitions {
+			wasIn, was := d.Formerly.In(s.edition, d.Schema, d.Name)
+			switch {
+			case !slices.Contains(kinds, d.Kind):
+			case equal(was, name) && equal(wasIn, schema):
+				known = append(known, d)
+			case equal(d.Name, name) && equal(d.Schema, schema):
+				newer = append(newer, d)
+			}
+		}
+	}
+	return known, newer
+}
+
+// DatabaseFunctions implements binder.DatabaseCatalog.
+func (s scope) DatabaseFunctions(name parser.FunctionName) (overloads []*binder.Function) {
+	found, newer := s.find(name.Schema, func(a, b string) bool { return a == b }, name.Name, connectors.FunctionDefinition)
+	if found == nil && newer == nil {
+		return nil
+	}
+	isBuiltIn := binder.IsBuiltIn(strings.ToLower(name.Name))
+	if found == nil && !isBuiltIn { // The function has been dropped and created again.
+		found = newer
+	}
+	schemaOf := map[string]string{} // by signature
+	for _, d := range found {
+		if isBuiltIn && name.Schema == "" && len(s.mirror.Denied[d.Owner]) > 0 {
+			continue // Any role could otherwise change what lower or sum returns; see CVE-2018-1058.
+		}
+		f := s.function(d)
+		if first, isHidden := schemaOf[f.Signature()]; !isHidden || first == d.Schema {
+			schemaOf[f.Signature()] = d.Schema
+			overloads = append(overloads, f)
+		}
+	}
+	return overloads
+}
+
+// function parses a function. One that cannot be used keeps its parameters, so that its calls fail
+// instead of choosing another overload.
+func (s scope) function(d plan.MirrorDefinition) *binder.Function {
+	f := &binder.Function{Source: d.SQL, Catalog: s.inside(d), Origin: originOf(d)}
+	f.CreateFunction, f.Problem = parse[*parser.CreateFunction](d)
+	if f.Problem == nil && f.Language == parser.LanguageSQL {
+		return f
+	}
+	if f.Problem == nil {
+		f.Problem = problem(sqlstate.Unsupported, "it is not written in SQL")
+	}
+	for _, parameters := range []string{d.Parameters, "VARIADIC anyarray DEFAULT NULL"} {
+		f.Source = "CREATE FUNCTION f(" + parameters + ") RETURNS int RETURN 0"
+		tree, _ := clientview.Parse(f.Source) // The second attempt cannot fail.
+		if f.CreateFunction, _ = tree.(*parser.CreateFunction); f.CreateFunction != nil && parameters != "" {
+			break
+		}
+	}
+	f.Name.Name = d.Name
+	return f
+}
+
+// maxDomains bounds the definitions of one type, whose constraints may name further domains.
+const maxDomains = 8
+
+// DatabaseType implements binder.DatabaseCatalog.
+func (s scope) DatabaseType(name *parser.TypeName) (*parser.UserType, error) {
+	return s.userType(name, new(maxDomains))
+}
+
+func (s scope) userType(name *parser.TypeName, budget *int) (*parser.UserType, error) {
+	// The parser does not keep the case of a type's name.
+	found, newer := s.find(name.Schema, strings.EqualFold, name.Name, connectors.EnumDefinition,
+		connectors.DomainDefinition)
+	if found = append(found, newer...); found == nil {
+		return nil, nil
+	}
+	t, err := s.inside(found[0]).defineType(found[0], budget)
+	if err != nil {
+		return nil, originOf(found[0]).Explain(err)
+	}
+	return t, nil
+}
+
+func (s scope) defineType(d plan.MirrorDefinition, budget *int) (*parser.UserType, error) {
+	if d.Kind == connectors.EnumDefinition && d.Problem == "" {
+		t, err := types.FromArrowName(d.SQL)
+		return &parser.UserType{Type: t}, err
+	}
+	if *budget--; *budget < 0 {
+		return nil, problem(sqlstate.TooComplex, "it depends on more than %d domains", maxDomains)
+	}
+	c, err := parse[*parser.CreateType](d)
+	if err != nil {
+		return nil, err
+	}
+	for _, name := range parser.NodesOf[*parser.TypeName](c) {
+		if name.Defined, err = s.userType(name, budget); err != nil {
+			return nil, err
+		}
+	}
+	var defined parser.UserTypes
+	err = defined.Define(d.SQL, c)
+	for _, name := range parser.NodesOf[*parser.TypeName](c) {
+		name.Span = parser.Span{} // A cast lowers the base type as part of another text.
+	}
+	return defined.Lookup(c.Name), err
+}
+
+// parse returns the tree of a definition, within the limits for the statement of a client.
+func parse[T parser.Statement](d plan.MirrorDefinition) (tree T, _ error) {
+	if d.Problem != "" {
+		return tree, problem(sqlstate.Unsupported, "%s", d.Problem)
+	}
+	parsed, err := clientview.Parse(strings.TrimRight(d.SQL, " \n"))
+	if refusal, ok := errors.AsType[*plan.Refusal](err); ok {
+		return tree, problem(sqlstate.Unsupported, "%s", refusal.Message)
+	}
+	tree, ok := parsed.(T)
+	if !ok {
+		return tree, problem(sqlstate.Unsupported, "its text does not define a %s", d.Kind)
+	}
+	return tree, nil
+}
+
+func originOf(d plan.MirrorDefinition) binder.Origin {
+	remedy := "Change it in the database, or read its tables instead"
+	switch d.Kind {
+	case connectors.FunctionDefinition:
+		remedy = "Rewrite it in the database as one query without that, or compute its value in the statement"
+	case connectors.EnumDefinition, connectors.DomainDefinition:
+		remedy = "Cast to a built-in type instead"
+	}
+	return binder.Origin{ID: d.ID, Object: d.String(), Remedy: remedy}
+}
+
+func problem(state sqlstate.Code, format string, args ...any) error {
+	return &parser.Error{State: state, Message: fmt.Sprintf(format, args...)}
+}
+
+// ColumnNames returns binder.Entry.Names for an edition. The schema may predate a migration.
+func ColumnNames(t plan.MirrorTable, e plan.Edition, schema *arrow.Schema, ids connectors.Identity) []string {
+	var current []string
+	for _, f := range schema.Fields() {
+		id, _ := ids.IDOf(f.Name)
+		name, ok := t.ColumnWithID(id)
+		if !ok {
+			name = f.Name
+		}
+		current = append(current, name)
+	}
+	return t.ColumnsIn(e, current)
+}

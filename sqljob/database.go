@@ -1,0 +1,111 @@
+package sqljob
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/control/clientview"
+	"github.com/sabot-stream/sabot/internal/parser"
+	"github.com/sabot-stream/sabot/internal/plan"
+	"github.com/sabot-stream/sabot/internal/plan/namespace"
+	"github.com/sabot-stream/sabot/internal/sql/binder"
+	"github.com/sabot-stream/sabot/internal/sql/sourcedb"
+)
+
+// Package sourcedb binds the definitions of a mirrored database. These may change at any time, so each
+// start binds the statements that use them.
+
+// listings returns a plan that has only the mirrors of this start.
+func (c *compiler) listings() *plan.Plan { return &plan.Plan{Mirrors: c.Mirrors} }
+
+// edition returns the names that the text of r sees. A script is deployed with the current ones.
+func (r *relation) edition() plan.Edition {
+	if r.client.IsFromClient() {
+		return r.client.Client.Edition
+	}
+	return plan.CurrentNames
+}
+
+// databases returns the definitions as the text that is being bound sees them.
+func (m mentionRecorder) databases() sourcedb.Databases {
+	author := m.author()
+	d := sourcedb.Databases{Mirrors: m.Mirrors, Edition: author.edition(), Read: m.readForDefinition}
+	if author.client.IsFromClient() {
+		d.Maintained = m.maintainedView
+		d.Path = m.names.SearchPath(clientview.PathOf(m.Outline.Job, author.client.Client))
+	}
+	return d
+}
+
+// maintainedView is a sourcedb.MaintainedFunc.
+func (m mentionRecorder) maintainedView(d plan.MirrorDefinition) (binder.Entry, error) {
+	r, reader := m.clients.named[namespace.Key(d.Schema, d.Name)], m.binding[len(m.binding)-1]
+	if r == nil || !r.isMaterialized() || m.clients.failed[r] || slices.Contains(m.binding, r) {
+		return binder.Entry{}, nil
+	}
+	isSame := r.client.Query == strings.TrimSpace(d.SQL) && r.zone == reader.zone
+	if !isSame || len(r.view.Columns) > 0 || len(r.view.Options) > 0 {
+		return binder.Entry{}, nil
+	}
+	return m.readForDefinition(plan.Target{Name: r.name})
+}
+
+// readForDefinition is a sourcedb.ReadFunc. The lineage shows the table as an input of the statement.
+func (m mentionRecorder) readForDefinition(target plan.Target) (binder.Entry, error) {
+	r, err := m.relationOf(target)
+	if err != nil {
+		return binder.Entry{}, err
+	}
+	entry, err := m.entryOf(r)
+	if err != nil {
+		return entry, err
+	}
+	m.q.resolved = append(m.q.resolved, entry.Table)
+	if m.within == nil {
+		m.q.mentions = append(m.q.mentions, mention{r, entry.Table})
+	}
+	return m.withNamesOf(plan.CurrentNames, entry), nil
+}
+
+// withNamesOf gives the columns of a mirrored table the names that they have in an edition.
+func (c *compiler) withNamesOf(e plan.Edition, entry binder.Entry) binder.Entry {
+	source := c.sources[entry.Table]
+	if source == nil {
+		return entry
+	}
+	spec := source.reference.Mirrored
+	if t, ok := c.listings().MirrorOf(spec.Name).Table(spec.Schema, spec.Table); ok {
+		entry.Names = sourcedb.ColumnNames(t, e, entry.Table.Schema, connectors.IdentityOf(source.described))
+	}
+	return entry
+}
+
+// DatabaseFunctions implements binder.DatabaseCatalog.
+func (m mentionRecorder) DatabaseFunctions(name parser.FunctionName) []*binder.Function {
+	found := m.databases().DatabaseFunctions(name)
+	m.q.hasOtherInputs = m.q.hasOtherInputs || found != nil
+	return found
+}
+
+// DatabaseType implements binder.DatabaseCatalog.
+func (m mentionRecorder) DatabaseType(name *parser.TypeName) (*parser.UserType, error) {
+	m.q.hasOtherInputs = true
+	return m.databases().DatabaseType(name)
+}
+
+// renamedColumns returns the names in an earlier schema, which may be nil, whose columns now have other names.
+func renamedColumns(earlier, now *arrow.Schema) (names []string) {
+	current := map[string][]string{}
+	for _, f := range connectors.IdentityOf(now).Fields {
+		current[f.ID] = f.Path
+	}
+	for _, f := range connectors.IdentityOf(earlier).Fields {
+		if path := current[f.ID]; path != nil && path[0] != f.Path[0] {
+			names = append(names, f.Path[0])
+		}
+	}
+	return names
+}

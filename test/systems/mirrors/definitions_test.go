@@ -1,0 +1,268 @@
+package mirrors
+
+import (
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/sabot-stream/sabot/connectors/all"
+	"github.com/sabot-stream/sabot/internal/sql/session"
+	"github.com/sabot-stream/sabot/internal/testutil/runtest"
+	"github.com/sabot-stream/sabot/internal/testutil/servertest"
+	"github.com/sabot-stream/sabot/run"
+)
+
+// twins creates each view both in a job and in the schema oracle of its database.
+type twins struct {
+	mirrorRig
+	mirror string // its statement
+	job    *runtest.Process
+	views  []string
+}
+
+func newTwins(t *testing.T, server *servertest.Postgres, setup string) *twins {
+	r := &twins{}
+	r.from = server.Database(t)
+	t.Cleanup(r.from.DropSlots)
+	r.from.Exec(`create schema oracle;
+		create table orders (id int primary key, who int, cents int, at timestamptz default '2026-03-01 20:00Z');
+		insert into orders values (1, 1, 100), (2, 1, 250), (3, 2, 900);
+		create table users (id int primary key, name text, password text);
+		insert into users values (1, 'Ann', 'swordfish'), (2, 'Bob', 'swordfish');` + setup)
+	// Without discoveries, only a reader or a start can notice a migration.
+	r.mirror = "create mirror db from (" + r.source() + `)
+		with (exclude = array['*.users.password', 'oracle.*'], discover_every = '1h');`
+	r.define(t, func() string { return r.mirror })
+	r.more = "set client_views = true; create materialized view script as select count(*) from users;"
+	r.run()
+	return r
+}
+
+func (r *twins) start() {
+	r.job = r.background(run.Run)
+	r.await(func() string { return mismatch(r.ask("set max_staleness = 0; table meters.script"), "2") }, r.job)
+}
+
+func (r *twins) create(queries ...string) {
+	r.T.Helper()
+	for _, query := range queries {
+		name := fmt.Sprint("v", len(r.views))
+		r.views = append(r.views, name)
+		r.from.Exec("create view oracle." + name + " as " + query)
+		r.send("create materialized view meters." + name + " as " + query)
+	}
+}
+
+// oracle returns the rows of a query in the database, like ask.
+func (r *twins) oracle(query string) string {
+	return strings.Join(sortedRows(r.from, query), " ")
+}
+
+// awaitEqual waits until all views are current, and have the rows and column names of their twins.
+func (r *twins) awaitEqual() {
+	r.T.Helper()
+	r.await(func() string {
+		for _, name := range r.views {
+			query := "select " + strings.Join(columnsOf(r.from, "oracle."+name), ", ") + ", * from %s." + name
+			got := r.ask("set max_staleness = 0;" + fmt.Sprintf(query, "meters"))
+			if d := mismatch(got, r.oracle(fmt.Sprintf(query, "oracle"))); d != "" {
+				return name + ": " + d
+			}
+		}
+		return ""
+	}, r.job)
+}
+
+// connectServer lets the sessions of ask read tables from the database.
+func (r *twins) connectServer() {
+	r.sessions = session.Open(session.Options{Bucket: r.Bucket, Connectors: all.Connectors()})
+	r.T.Cleanup(func() { r.sessions.Close() })
+	// Only the job's listing has the exclusions.
+	script := "create mirror db from (" + r.source() + ")"
+	if err := r.sessions.Session().Run(r.Ctx, "server", script, session.CSV(io.Discard)); err != nil {
+		r.T.Fatal(err)
+	}
+}
+
+func TestDefinitionsOfTheDatabase(t *testing.T) {
+	server := servertest.StartPostgres(t)
+	t.Parallel()
+	t.Run("meaning", func(t *testing.T) { testMeaningOfDefinitions(t, server) })
+	t.Run("refusals", func(t *testing.T) { testRefusedDefinitions(t, server) })
+	t.Run("renames", func(t *testing.T) { testRenamesAtTheSource(t, server) })
+	t.Run("direct reads", func(t *testing.T) { testDirectReads(t, server) })
+}
+
+func testMeaningOfDefinitions(t *testing.T, server *servertest.Postgres) {
+	r := newTwins(t, server, `
+		do $$ begin execute format('alter database %I set timezone = "Asia/Tokyo"', current_database()); end $$;
+		set timezone = 'Asia/Tokyo';
+		create schema util;
+		create type "Size" as enum ('small', 'large');
+		create domain util.amount as numeric(10, 1) check (value >= 0);
+		create domain price as util.amount not null;
+		create function euros(c bigint) returns bigint language sql as 'select c / 100';
+		create function euros(c text) returns int language plpgsql as 'declare n int; begin return n; end';
+		create function util.euros(c bigint) returns bigint return -c;
+		create function debt(c int) returns bigint language sql set search_path = util as 'select euros(c)';
+		create function "SizeOf"(c int) returns "Size" language plpgsql
+			as $$ begin return case when c > 200 then 'large'::"Size" else 'small' end; end $$;
+		create function name_of(n int) returns text begin atomic select name from users where id = n; end;
+		create function orders_of(n int) returns setof orders language sql as 'select * from orders where who = n';
+		create function util.plus(a int, b int) returns int strict return a + b;
+		create aggregate total(int) (sfunc = util.plus, stype = int);
+		create function public.upper(text) returns text return 'own';
+		create view large as select * from orders where cents > 200;
+		create extension citext;
+		create view ann as select id from users where name::citext = 'ANN' and name::citext in ('aNN', 'cy');
+		create view days as select (at at time zone (select current_setting('timezone')))::date as day,
+			extract(hour from at at time zone (select current_setting('timezone'))) as h from orders group by 1, 2;
+		create table locked (id int primary key);
+		create view idle as table locked;
+		create materialized view stored as select id, name from users;
+		create view util.report as select name, euros(cents), at::date from large join stored s on s.id = who`)
+	queries := []string{
+		"select at::date, current_setting('TimeZone') as zone, sum(cents) from orders group by 1",
+		"select count(*) from large",
+		"table util.report",
+		"select * from ann, days",
+		"select euros(cents), util.euros(cents) as other, debt(cents), name_of(who), (cents / 7.0)::price from orders",
+		`select "SizeOf"(cents) > 'small' as big, total(cents) from orders group by 1`,
+		"select upper(name), public.upper(name) as own, cents from users u, orders_of(u.id)",
+	}
+	r.connectServer()
+	for _, query := range queries {
+		r.expect(query, r.oracle(query))
+	}
+	r.expectError("select (-1)::price", "violates the check constraint")
+	r.expect("select schemaname, viewname from pg_views where schemaname = 'util'", "util,report")
+	r.create(queries...)
+	r.send("set timezone = 'UTC'; create materialized view meters.utc as select max(at::date) from orders")
+	r.run()
+	r.expect("table meters.utc", "2026-03-01")
+
+	// Views follow a new body, but not a better overload.
+	r.from.Exec(`create or replace view large as select * from orders where cents > 500;
+		create or replace function util.euros(c bigint) returns bigint return -2 * c;
+		create function euros(c int) returns bigint return 0;
+		alter function name_of rename to user_name; alter view large rename to huge; alter domain price rename to cost`)
+	r.mirror = strings.Replace(r.mirror, "1h", "1s", 1)
+	r.start()
+	r.from.Exec("update orders set cents = cents + 300 where id = 2")
+	r.awaitEqual()
+
+	// A discovery does not wait for the table of a changed view.
+	migration := r.from.For(t)
+	migration.Exec("begin", "lock table locked")
+	r.from.Exec("alter view idle rename to waiting; create view added as select 7 as n")
+	r.await(func() string { return mismatch(r.ask("table added"), "7") }, r.job)
+	r.expect("select count(*) from pg_views where viewname = 'waiting'", "1")
+	migration.Exec("commit")
+}
+
+func testRefusedDefinitions(t *testing.T, server *servertest.Postgres) {
+	r := newTwins(t, server, `
+		create function looped(n int) returns int language plpgsql as 'begin loop return n; end loop; end';
+		create view calls as select looped(id) from orders;
+		create view logins as table users;
+		create view mine as select id from users where name = current_setting('app.user');
+		create materialized view stored as table orders;
+		create function total() returns bigint return (select sum(cents) from orders);
+		create function near(int, text) returns bool return true;
+		create operator = (function = near, leftarg = int, rightarg = text);
+		create view custom as select id = name as same from users;
+		create table oracle.hidden (id int);
+		create view outside as table oracle.hidden;
+		create role mallory; grant create on schema public to mallory; set role mallory;
+		set check_function_bodies = off;
+		create view stolen as select cents from orders;
+		create function through() returns bigint security definer return total();
+		create function file() returns text language sql as $$ select * from '/etc/passwd.csv' $$;
+		create function of_job() returns bigint language sql as 'table meters.script';
+		create function forever(int) returns int language sql as 'select forever($1)';
+		create function variable() returns text return '${HOME}';
+		create function "coalesce"(int, int) returns int return 666;
+		reset role`)
+	r.connectServer()
+	r.start()
+	for query, phrase := range map[string]string{
+		"table calls":       "function public.looped cannot be used: it is written in PL/pgSQL. Rewrite it",
+		"table logins":      "view public.logins cannot be used",
+		"table custom":      "the operator public.= belongs",
+		"table mine":        "a view has no session",
+		"table stored":      "CREATE MATERIALIZED VIEW",
+		"table outside":     "it reads oracle.hidden, which is not among the tables",
+		"table stolen":      `public.orders for the role "mallory"`,
+		"select through()":  `public.orders for the role "mallory"`,
+		"select file()":     "it names a file",
+		"select of_job()":   "it reads meters.script",
+		"select forever(1)": "calls itself",
+	} {
+		r.expectError(query, phrase)
+		r.expectError("create materialized view meters.v as "+query, phrase)
+	}
+	r.expect("select viewname from pg_views where schemaname = 'public'", "")
+	r.expectError("select total()", "there is no function", "meters.script")
+
+	r.from.Exec("create or replace function looped(n int) returns int return n; grant select on orders to mallory")
+	r.send("create materialized view stored as table orders")
+	r.create("select count(*) from stored", "select variable(), coalesce(looped, cents) as n from calls, stolen")
+	r.awaitEqual()
+	r.expectError("table stolen", "there is no table or view", "meters.script")
+	r.expectError("table stolen", "there is no table or view", "meters/public.stolen")
+}
+
+func testRenamesAtTheSource(t *testing.T, server *servertest.Postgres) {
+	r := newTwins(t, server, `alter table orders drop at;
+		create view large as select id, cents from orders where cents > 200`)
+	r.send("create view meters.plain as select id, cents from orders")
+	r.from.Exec("create view oracle.plain as select id, cents from orders; set search_path = public, oracle")
+	r.create("select orders.who, sum(cents) from orders group by 1", "select * from large join plain using (id, cents)",
+		"table orders")
+	r.start()
+	r.awaitEqual()
+	for _, migration := range []string{
+		"alter view large rename cents to worth",
+		"alter table orders rename cents to amount; alter table orders add cents int; update orders set amount = 300",
+		`alter table orders rename who to x; alter table orders rename amount to who; alter table orders rename x to amount;
+			update orders set who = who + id`,
+		`alter table orders rename to sales; create table orders (like sales including all);
+			delete from sales where id = 1`,
+	} {
+		r.from.Exec(migration)
+		r.awaitEqual()
+	}
+	r.create("select count(*) from orders", "select sum(who) from sales")
+	r.job.Kill()
+	r.from.Exec(`create schema moved; alter table sales set schema moved; alter table moved.sales rename id to n;
+		insert into moved.sales values (4, 2, 700)`)
+	r.start()
+	r.awaitEqual()
+	r.expect("table meters.plain", r.oracle("table oracle.plain"))
+}
+
+func testDirectReads(t *testing.T, server *servertest.Postgres) {
+	r := newTwins(t, server, `create table log as select 'a' as line from generate_series(1, 2);
+		create table notes as table log; alter table notes replica identity full`)
+	r.create("table notes")
+	r.run()
+	r.expect("table notes", "a a")
+	r.expectError("table orders", "CREATE MIRROR")
+
+	r.connectServer()
+	r.expect("table log", "a a")
+	r.expect("select count(*) from orders", "3")
+	r.expect("select u.*, cents from users u join orders o on o.who = u.id where cents > 200", "1,Ann,250 2,Bob,900")
+	r.expect(strings.Join(slices.Repeat([]string{"(select line from log limit 1)"}, 6), " union "), "a")
+	r.expect("table users", "1,Ann 2,Bob", "meters/public.users")
+	r.expectError("select password from users", "there is no column")
+	r.expectError("table public.orders", "there is no", "meters.script")
+
+	// The job has not seen this migration yet.
+	r.from.Exec("alter table users drop name; alter table users rename password to name")
+	r.expectError("table users", "has changed")
+	r.run()
+	r.expect("table users", "1 2")
+}
