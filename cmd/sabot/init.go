@@ -109,6 +109,9 @@ func (c initCmd) printFirstView(w io.Writer, database *survey.Survey) error {
 	}
 	fmt.Fprintf(w, "    %s\n\nIn another terminal, list the tables and create a view:\n\n    %s\n", scaffold.RunAndServe,
 		strings.Join(scaffold.FirstSteps(job, database), "\n    "))
+	if len(database.UsableViews()) > 0 {
+		fmt.Fprintf(w, "\nCreate the database's materialized views, from the project's folder:\n\n    %s\n", scaffold.CreateViews)
+	}
 	_, err = fmt.Fprintln(w, "\nREADME.md says how to deploy the job.")
 	return err
 }
@@ -136,6 +139,11 @@ func (c initCmd) write(ctx context.Context) (files []string, database *survey.Su
 	if database, err = surveyDatabase(ctx, c.From, job, mirror); err != nil {
 		return nil, nil, err
 	}
+	if !c.Lake {
+		if err := database.FindViews(ctx, job, mirror); err != nil {
+			return nil, nil, err
+		}
+	}
 	files, err = scaffold.WriteMirror(c.Dir, origin, database, scaffold.MirrorOptions{HasLake: c.Lake, OnLambda: c.Lambda})
 	return files, database, err
 }
@@ -154,21 +162,51 @@ func printSurvey(w io.Writer, s *survey.Survey, hasLake bool) {
 	if hasLake {
 		subject, unusable = "The job mirrors", "It sets these tables aside, until you repair them or add them to exclude:"
 	}
-	fmt.Fprintf(w, "\n%s %s of about %s.\n", subject, english.Plural(len(s.Tables), "table", ""), size(s.Size()))
-	var excluded, setAside []string
+	tables := english.Plural(len(s.Tables), "table", "")
+	if s.Size() > 0 { // The server has no estimate before it has analyzed a table.
+		tables += " of about " + size(s.Size())
+	}
+	fmt.Fprintf(w, "\n%s %s.\n", subject, tables)
+	var excluded, setAside, keySQL []string
 	for _, x := range s.Exclude {
 		excluded = append(excluded, x.Pattern+": "+x.Reason)
 	}
 	for _, x := range s.SetAside {
-		setAside = append(setAside, x.Table+": "+x.Problem)
+		keySQL = append(keySQL, x.KeySQL...)
+		if x.KeySQL == nil {
+			setAside = append(setAside, x.Table+": "+x.Problem)
+		}
 	}
 	printList(w, "The job excludes these. To read one after all, remove it from exclude in job.sql:", excluded)
 	if len(s.Preparation) > 0 {
 		fmt.Fprintf(w, "\nThe job's user cannot publish the tables. Run this SQL as an administrator. "+
 			"It also serves the deployed job:\n\n    %s;\n", strings.Join(s.Preparation, ";\n    "))
 	}
+	if len(keySQL) > 0 {
+		fmt.Fprintf(w, "\nThe log has no key for the rows of some tables. To capture them too, run this SQL in the "+
+			"database:\n\n    %s;\n", strings.Join(keySQL, ";\n    "))
+	}
 	printList(w, unusable, setAside)
 	printList(w, "The server is not ready for the job:", s.Setup)
+	printViews(w, s.Views)
+}
+
+// printViews says which of the database's materialized views a job can take over.
+func printViews(w io.Writer, views []*survey.View) {
+	var usable, others []string
+	for _, v := range views {
+		switch {
+		case v.Problem != "":
+			others = append(others, v.Name+": "+v.Problem)
+		case len(v.Omitted) > 0:
+			usable = append(usable, v.Name+", without "+english.Plural(len(v.Omitted), "index", "indexes"))
+		default:
+			usable = append(usable, v.Name)
+		}
+	}
+	printList(w, fmt.Sprintf("Sabot can keep %d of the database's %s current. The statements are in views.sql:",
+		len(usable), english.Plural(len(views), "materialized view", "")), usable)
+	printList(w, "Sabot cannot keep these materialized views current:", others)
 }
 
 // printList prints the first items under a heading, or nothing if there are none.

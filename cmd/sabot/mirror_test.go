@@ -48,7 +48,7 @@ func TestMirrorFromInit(t *testing.T) {
 	words := strings.Fields
 	t.Chdir(t.TempDir())
 	says(t, 0, words("init shop --lake --from "+db.URL), "mirrors 14 tables", "public.users.password: looks like a secret",
-		"public.log: table public.log has no primary key", "export PGURL=")
+		"in the database: alter table public.log replica identity full;", "export PGURL=")
 	says(t, 0, words("cost --event-rate 10 --on lambda --from "+db.URL),
 		"commits of Iceberg", "3 of 14 tables", "first copy")
 	t.Chdir("shop")

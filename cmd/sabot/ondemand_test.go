@@ -70,6 +70,43 @@ func TestInitPreparesEachCopyOfTheJob(t *testing.T) {
 	says(t, 0, []string{"cost", "shop", "--bucket", "deployed", "--event-rate=1", "--on=container"}, "8 custom metrics")
 }
 
+func TestInitFindsMaterializedViews(t *testing.T) {
+	db := servertest.StartPostgres(t).Database(t)
+	t.Cleanup(db.DropSlots)
+	db.Exec(`do $$ begin execute format('alter database %I set timezone = "Asia/Tokyo"', current_database()); end $$;
+		create table orders as select 250 as cents, timestamptz '2026-03-01 20:00Z' as at;
+		create function euros(c int) returns int return c / 100;
+		create function looped() returns int language plpgsql as 'begin loop return 1; end loop; end';
+		create schema reports;
+		create materialized view reports.days as select at::date as day, sum(euros(cents)) from orders group by 1;
+		create index on reports.days (day);
+		create view latest as table reports.days;
+		create materialized view reports.best as select max(day) as day, max(sum) as sum from latest;
+		create materialized view sample as select cents from orders where random() < 0.5;
+		create materialized view counted as select count(*) from sample;
+		create materialized view "a
+		select 1 / 0;" as select looped();
+		create role mallory; create materialized view stolen as table orders; alter table stolen owner to mallory`)
+	t.Setenv("PGURL", db.URL)
+	t.Chdir(t.TempDir())
+	const repair = "alter table public.orders replica identity full"
+	says(t, 0, []string{"init", "--from", db.URL, "shop"}, "Views can read 0 tables. ", repair,
+		"2 of the database's 6 materialized views", "reports.days reports.best", "public.sample: ", "public.counted: ",
+		"it is written in PL/pgSQL", `public.stolen: it would read public.orders for the role "mallory"`)
+	db.Exec(repair)
+	t.Chdir("shop")
+	for _, command := range []string{"run job.sql --until-idle", "sql -f views.sql", "run job.sql --until-idle"} {
+		says(t, 0, strings.Fields(command))
+	}
+	says(t, 0, []string{"sql", "--csv", "-c", "table reports.best"}, "2026-03-02,2")
+
+	// Without the job's own view, the query of the database's takes its place.
+	says(t, 0, []string{"sql", "-c", "drop materialized view reports.days"})
+	db.Exec("update orders set cents = 700")
+	says(t, 0, strings.Fields("run job.sql --until-idle"))
+	says(t, 0, []string{"sql", "--csv", "-c", "table reports.best"}, "2026-03-02,7")
+}
+
 // servedJob is a job that sabot run serves, with a client.
 type servedJob struct {
 	t      *testing.T

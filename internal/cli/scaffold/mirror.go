@@ -47,7 +47,11 @@ func WriteMirror(dir string, origin Origin, s *survey.Survey, o MirrorOptions) (
 	p.Database = &mirrored{Survey: s, Mirror: strfunc.QuoteIdentifier(name), HasLake: o.HasLake}
 	if !o.HasLake {
 		p.Database.Steps = FirstSteps(p.Name, s)
-		return p.write(dir, "mirror", "aws", "views")
+		folders := []string{"mirror", "aws", "views"}
+		if len(s.Views) > 0 {
+			folders = append(folders, "materialized")
+		}
+		return p.write(dir, folders...)
 	}
 	p.Database.View = firstView(name, s.Tables)
 	p.Database.Size = strings.ReplaceAll(humanize.Bytes(uint64(s.Size())), " ", "")
@@ -62,6 +66,9 @@ func WriteMirror(dir string, origin Origin, s *survey.Survey, o MirrorOptions) (
 
 // RunAndServe is the command that starts a project without a lake.
 const RunAndServe = "sabot run job.sql --sql 127.0.0.1:5433"
+
+// CreateViews is the command that adds the database's materialized views to that job.
+const CreateViews = "psql -h 127.0.0.1 -p 5433 -f views.sql"
 
 // FirstSteps returns the shell commands with which to try the job that RunAndServe has started.
 func FirstSteps(job string, s *survey.Survey) []string {

@@ -3,9 +3,10 @@
 // package never replaces a file.
 //
 // A project consists of the folders in templates that its language selects, of the folder python,
-// or of the folder mirror and either lake or views. The folder aws is part of every Terraform
-// configuration, and deploy.tmpl has the sections that the READMEs share. Every file there is a
-// text/template whose name ends in .tmpl, which hides it from the Go and Terraform tools.
+// or of the folder mirror and either lake or views. The folder materialized has the database's own
+// views. The folder aws is part of every Terraform configuration, and deploy.tmpl has the sections
+// that the READMEs share. Every file there is a text/template whose name ends in .tmpl, which hides
+// it from the Go and Terraform tools.
 package scaffold
 
 import (

@@ -53,6 +53,12 @@ type Survey struct {
 	// tables. An administrator must then run the statements in Preparation, in order.
 	Publication string
 	Preparation []string
+
+	connectors.Defaults
+	Views []*View // see FindViews
+
+	listed      []connectors.ListedTable // without the excluded tables
+	definitions []connectors.Definition
 }
 
 // Table is a table that a mirror would copy.
@@ -67,7 +73,10 @@ type Table struct {
 type Exclusion struct{ Pattern, Reason string }
 
 // Finding is the reason that a table would be set aside, with the remedy.
-type Finding struct{ Table, Problem string }
+type Finding struct {
+	Table, Problem string
+	KeySQL         []string // as in connectors.ListedTable
+}
 
 // Size returns the estimated size of the tables in bytes.
 func (s *Survey) Size() (bytes int64) {
@@ -112,7 +121,10 @@ func Database(ctx context.Context, url, job, name string) (*Survey, error) {
 	if preparation != nil {
 		s.Publication, s.Preparation = preparation.Publication, statementsFor(preparation, s.Tables)
 	}
-	return s, nil
+	if definer, ok := db.(connectors.Definer); ok {
+		s.Defaults, s.definitions, err = definer.Definitions(ctx, req, nil)
+	}
+	return s, err
 }
 
 // assumePrepared changes the problems of tables to those that remain after a preparation.
@@ -122,6 +134,9 @@ func assumePrepared(p *postgres.Preparation, listed []connectors.ListedTable) {
 			listed[i].Problem = ""
 		} else if statement := p.AfterRepair[t.Name]; statement != "" {
 			listed[i].Problem += statement + ";\n"
+			if t.KeySQL != nil {
+				listed[i].KeySQL = append(t.KeySQL, statement)
+			}
 		}
 	}
 }
@@ -196,10 +211,10 @@ func Listing(server Server, db connectors.Database, listed []connectors.ListedTa
 	if err != nil {
 		return nil, err
 	}
-	listed = slices.DeleteFunc(slices.Clone(listed), func(t connectors.ListedTable) bool { return !m.Matches(t.Name) })
-	for _, t := range m.Decide(mirror.Facts{Listed: listed, Taken: map[string]string{}}) {
+	s.listed = slices.DeleteFunc(slices.Clone(listed), func(t connectors.ListedTable) bool { return !m.Matches(t.Name) })
+	for _, t := range m.Decide(mirror.Facts{Listed: s.listed, Taken: map[string]string{}}) {
 		if !t.Active() {
-			s.SetAside = append(s.SetAside, Finding{t.Name(), t.Problem})
+			s.SetAside = append(s.SetAside, Finding{t.Name(), t.Problem, byName[t.Name()].KeySQL})
 			continue
 		}
 		found := byName[t.Name()]

@@ -3,7 +3,7 @@ live_view() {
 		create table orders (id int primary key, country text, amount numeric(10, 2));
 		insert into orders values (1, 'DE', 100), (2, 'DE', 50), (3, 'FR', 80.5);
 	END
-	follow 1
+	follow 2
 	start "$(take)"
 	connect=$(take)
 	await serves "$connect" shop

@@ -2,7 +2,7 @@ tutorial() {
 	follow 1
 	connect=$(take)
 	take | sh -c "$connect -Xq -v ON_ERROR_STOP=1"
-	follow 1
+	follow 2
 	start "$(take)"
 	connect=$(take)
 	await serves "$connect" shop

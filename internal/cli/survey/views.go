@@ -1,0 +1,209 @@
+package survey
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"unicode"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/connectors/postgres"
+	"github.com/sabot-stream/sabot/internal/control/clientview"
+	"github.com/sabot-stream/sabot/internal/control/request"
+	"github.com/sabot-stream/sabot/internal/expr/strfunc"
+	"github.com/sabot-stream/sabot/internal/parser"
+	"github.com/sabot-stream/sabot/internal/plan"
+	"github.com/sabot-stream/sabot/internal/plan/mirror"
+	"github.com/sabot-stream/sabot/internal/planner"
+	"github.com/sabot-stream/sabot/internal/sql/sourcedb"
+	"github.com/sabot-stream/sabot/sqljob"
+)
+
+// View is a materialized view of the database. Any of its users may have chosen the names, so Name,
+// Problem and Omitted are single lines without control characters.
+type View struct {
+	Name    string
+	Problem string // why a job cannot keep it current; empty if it can
+	// Statements create its schema, the view and its indexes. They have no semicolons.
+	Statements []string
+	Omitted    []string // the indexes that a job would refuse, with the reasons
+}
+
+// ownStatements counts the View.Statements that precede those for indexes.
+const ownStatements = 2
+
+// UsableViews returns the Views that a job can keep current.
+func (s *Survey) UsableViews() []*View {
+	return slices.DeleteFunc(slices.Clone(s.Views), func(v *View) bool { return v.Problem != "" })
+}
+
+// FindViews sets Views, and adds the schemas of views to Patterns. It compiles the statements as a job
+// would once its database has been prepared, but reads no rows. The names are as for Database.
+func (s *Survey) FindViews(ctx context.Context, job, name string) error {
+	if len(s.definitions) == 0 {
+		return nil
+	}
+	t, err := s.newTrial(job, name)
+	if err != nil {
+		return err
+	}
+	for _, d := range t.listing.Definitions {
+		if all := patternOf(d.Schema) + ".*"; d.IsRelation() && !slices.Contains(s.Patterns, all) {
+			s.Patterns = append(s.Patterns, all)
+		}
+		t.add(d)
+	}
+	s.Views = t.views
+	for hasRefused := true; hasRefused && err == nil; {
+		hasRefused, err = t.compile(ctx, s.UsableViews())
+	}
+	return err
+}
+
+// trial is a job that is compiled, but never started.
+type trial struct {
+	outline *plan.Plan
+	listing plan.Mirror
+	columns map[string]*arrow.Schema // by the location of a table
+	views   []*View                  // each follows those that it reads
+	inputs  map[*View][]*View
+	byID    map[string]*View
+}
+
+func (s *Survey) newTrial(job, name string) (*trial, error) {
+	script := "SET client_views = true; CREATE MIRROR " + strfunc.QuoteIdentifier(name) +
+		" FROM (connector = 'postgres', url = 'postgres:///db')"
+	outline, err := sqljob.Parse(job+".sql", script, nil, postgres.Connector()).Plan()
+	if err != nil {
+		return nil, err
+	}
+	var options mirror.Options
+	for _, x := range s.Exclude {
+		options.Exclude = append(options.Exclude, x.Pattern)
+	}
+	m, err := mirror.New(name, outline.Node(name).Impl.(*mirror.Mirror).From, nil, options)
+	if err != nil {
+		return nil, err
+	}
+	listed := slices.Clone(s.listed)
+	for i := range listed {
+		if listed[i].KeySQL != nil {
+			listed[i].Problem = ""
+		}
+	}
+	tables := m.Decide(mirror.Facts{Listed: listed})
+	t := &trial{outline: outline, listing: mirror.Describe(name, tables), columns: map[string]*arrow.Schema{},
+		inputs: map[*View][]*View{}, byID: map[string]*View{}}
+	t.listing.Defaults, t.listing.Definitions = s.Defaults, m.Admit(s.definitions)
+	for _, table := range tables {
+		if table.Active() {
+			t.columns[m.SourceOf(table.MirrorTable, plan.MirrorQuery).Capabilities().Location] = table.Listing.Columns
+		}
+	}
+	return t, nil
+}
+
+// add appends the materialized views that a definition reads, and then itself if it is one.
+func (t *trial) add(d plan.MirrorDefinition) {
+	if _, isAdded := t.byID[d.ID]; isAdded || !d.IsRelation() {
+		return
+	}
+	t.byID[d.ID] = nil // Plain views may form a cycle.
+	var inputs []*View
+	tree, _ := clientview.Parse(d.SQL) // The compilation reports any error.
+	for _, table := range parser.NodesOf[*parser.TableRef](tree) {
+		input, _ := t.listing.View(table.Name[0].Normalized(), table.Name[len(table.Name)-1].Normalized())
+		t.add(input)
+		if v := t.byID[input.ID]; v != nil {
+			inputs = append(inputs, v)
+		}
+	}
+	if d.Kind == connectors.MaterializedDefinition {
+		v := t.viewOf(d)
+		t.byID[d.ID], t.inputs[v] = v, inputs
+		t.views = append(t.views, v)
+	}
+}
+
+func (t *trial) viewOf(d plan.MirrorDefinition) *View {
+	schema := strfunc.QuoteIdentifier(d.Schema)
+	name := schema + "." + strfunc.QuoteIdentifier(d.Name)
+	v := &View{Name: oneLine(name), Problem: d.Problem}
+	create := fmt.Sprintf("CREATE MATERIALIZED VIEW %[1]s AS\n%s", name, d.SQL)
+	v.Statements = []string{"CREATE SCHEMA IF NOT EXISTS " + schema, create}
+	v.Statements = append(v.Statements, d.Indexes...)
+	// Once a client sends the query, the job cannot check the privileges of the role that has written it.
+	if len(t.listing.Denied[d.Owner]) > 0 {
+		if _, err := sourcedb.Describe(t.listing, d.Schema, d.Name); err != nil {
+			v.Problem = oneLine(err.Error())
+		}
+	}
+	return v
+}
+
+// compile removes the statements that the job refuses from some views, and reports whether there are any.
+func (t *trial) compile(ctx context.Context, views []*View) (hasRefused bool, _ error) {
+	r := request.Request{ID: "trial"}
+	var owners []*View // by statement
+	for _, v := range views {
+		if i := slices.IndexFunc(t.inputs[v], func(input *View) bool { return input.Problem != "" }); i >= 0 {
+			v.Problem = "it reads " + t.inputs[v][i].Name
+			continue
+		}
+		for _, text := range v.Statements {
+			r.Statements = append(r.Statements, request.Statement{Text: text, Zone: t.listing.TimeZone})
+			owners = append(owners, v)
+		}
+	}
+	if owners == nil {
+		return false, nil
+	}
+	refusals, err := t.refusalsOf(ctx, r)
+	for _, refusal := range refusals {
+		v, text := owners[refusal.Position], r.Statements[refusal.Position].Text
+		if i := slices.Index(v.Statements, text); i >= ownStatements {
+			v.Statements = slices.Delete(v.Statements, i, i+1)
+			v.Omitted = append(v.Omitted, oneLine(text+": "+refusal.Message))
+		} else {
+			v.Problem = oneLine(refusal.Message)
+		}
+	}
+	return refusals != nil, err
+}
+
+func (t *trial) refusalsOf(ctx context.Context, r request.Request) (all []plan.Refusal, _ error) {
+	outline, mirrors := *t.outline, []plan.Mirror{t.listing}
+	job := clientview.Job{Stored: &plan.Plan{Mirrors: mirrors}, Manifest: &pb.Manifest{Job: outline.Job}}
+	job.Script = outline.Script
+	change, err := clientview.Apply(job, r)
+	if refusal, ok := errors.AsType[*plan.Refusal](err); ok {
+		return []plan.Refusal{*refusal}, nil
+	}
+	outline.Script = change.Script
+	describe := func(n *plan.Node) (*arrow.Schema, error) {
+		if columns := t.columns[n.Source.Identity]; columns != nil {
+			return columns, nil
+		}
+		schema, _, err := n.Impl.(connectors.Source).Describe(ctx, connectors.DescribeRequest{}) // of VALUES
+		return schema, err
+	}
+	_, err = planner.Compile(&outline, planner.Start{Earlier: &plan.Plan{}, Mirrors: mirrors, Describe: describe})
+	mistakes, ok := errors.AsType[planner.ClientErrors](err)
+	if err != nil && !ok {
+		return nil, fmt.Errorf("compile the materialized views: %w", err)
+	}
+	for _, m := range mistakes {
+		all = append(all, m.Refusal)
+	}
+	return all, ctx.Err()
+}
+
+// oneLine keeps a text from ending a comment in SQL, or from controlling a terminal.
+func oneLine(text string) string {
+	return strings.Join(strings.FieldsFunc(text, func(r rune) bool { return r == ' ' || !unicode.IsPrint(r) }), " ")
+}
