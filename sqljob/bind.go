@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
@@ -34,6 +35,24 @@ func (c catalog) beginQuery(r *relation) (q *query, leave func(), err error) {
 
 // bindQuery is bind for the tables of a catalog.
 func (c catalog) bindQuery(r *relation, key []string) (*query, error) {
+	step := cmp.Or(r.options.Clock, r.defaults.Clock)
+	q, err := c.bindWithClock(r, key, step)
+	if err != nil || step > 0 || !r.client.IsFromClient() || !r.isMaterialized() || !q.binder.ReadsClock {
+		return q, err
+	}
+	// A client's query was written for Postgres, so it gets a clock if it needs one. Only the optimizer can
+	// tell, and it uses up the binder. It gets no estimates, because each start must decide alike.
+	trial := q.binder.Optimize(q.bound.Node, q.bound.Columns(), algebra.Options{Timing: q.timing()})
+	if algebra.CheckClock(trial) != nil {
+		step = plan.ImplicitClockStep
+	}
+	if q, err = c.bindWithClock(r, key, step); err == nil {
+		q.traits.ImplicitClock = step > 0
+	}
+	return q, err
+}
+
+func (c catalog) bindWithClock(r *relation, key []string, step time.Duration) (*query, error) {
 	q, leave, err := c.beginQuery(r)
 	if err != nil {
 		return nil, err
@@ -41,7 +60,7 @@ func (c catalog) bindQuery(r *relation, key []string) (*query, error) {
 	defer leave()
 	workcount.BoundStatements.Add(1)
 	env := binder.Env{Catalog: mentionRecorder{c, q}, Zone: r.zone, Now: c.now}
-	env.ClockStep = cmp.Or(r.options.Clock, r.defaults.Clock)
+	env.ClockStep = step
 	env.MaxDepth = cmp.Or(r.options.MaxDepth, r.defaults.MaxDepth)
 	b := binder.New(env, r.text)
 	q.binder, q.key = b, key

@@ -140,6 +140,9 @@ func (c *compiler) declareClientStatement(src *source) error {
 		err = c.declareClientView(r, n)
 		c.clients.failed[r] = err != nil
 	case *parser.CreateIndex:
+		if n.WhyOmitted() != "" {
+			break
+		}
 		if err = declared.CheckIndex(src.text, n); err == nil {
 			r.indexes = append(r.indexes, &index{source: src, tree: n, name: origin.Index})
 		}

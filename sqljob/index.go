@@ -38,16 +38,26 @@ func (c *compiler) buildIndexes(v *view) error {
 			x.report(c, x.tree.Start, err)
 			continue
 		}
+		var columns []string
 		for i, o := range by {
 			by[i].Column = v.published[v.schema.FieldIndices(o.Column)[0]].Name
+			if !slices.Contains(columns, by[i].Column) {
+				columns = append(columns, by[i].Column)
+			}
 		}
 		order := plan.Hash(v.Prefix, by)
+		if x.tree.Unique {
+			order = plan.Hash(order, plan.KindUnique)
+		}
 		name := fmt.Sprintf("%.40s.index-%.6s", v.Prefix, plan.Hash(order, copies[order]))
 		copies[order]++
 		spec := plan.IndexSpec{Name: x.name, By: by, Key: int64(crc32.ChecksumIEEE([]byte(name)))}
 		leave := c.Enter(planner.Scope{Prefix: name, Label: operatorName(x.name), At: x.place(x.tree.Start)})
-		_, err = c.target.Of(v.stored).Then(
-			plan.Named{Name: name + ".backfill", Spec: plan.BackfillSpec{}},
+		rows := c.target.Of(v.stored).Then(plan.Named{Name: name + ".backfill", Spec: plan.BackfillSpec{}})
+		if x.tree.Unique {
+			rows = rows.Then(plan.KeyBySpec{Columns: columns}, plan.Named{Name: name + ".unique", Spec: plan.UniqueSpec{}})
+		}
+		_, err = rows.Then(
 			plan.AddColumns(plan.Lit(spec.Key).As(key)),
 			plan.KeyBySpec{Columns: []string{key}},
 			plan.Named{Name: name, Spec: spec},

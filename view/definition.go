@@ -59,6 +59,7 @@ func definitionOf(manifest *pb.Manifest, earlier *definition) (*definition, erro
 		if n.Index != nil {
 			_, of := job.IndexInputs(n)
 			x.index, x.indexed = n.Index, of.Name
+			x.unique = job.UniqueCheckOf(n)
 		}
 		d.tables = append(d.tables, x)
 	}

@@ -30,6 +30,10 @@ type Index struct {
 	Fields []arrow.Field // these columns
 	// Ready reports whether the index has all rows. An index that an edit has added is built in the background.
 	Ready bool
+	// Unique is set by CREATE UNIQUE INDEX. The view may still gain rows that repeat the key of
+	// another, and Duplicates counts them.
+	Unique     bool
+	Duplicates int64
 
 	of        *Materialized
 	table     *table
@@ -66,6 +70,9 @@ func (m *Materialized) Indexes() (all []*Index) {
 		i := slices.IndexFunc(partitions, func(p *pb.Partition) bool { return p.Lo <= hash && hash < p.Hi })
 		if i >= 0 && !checkpoint.Building(m.snap.manifest, t.Operator) {
 			x.Ready, x.partition = true, partitions[i]
+		}
+		if x.Unique = t.unique != nil; x.Unique && x.Ready {
+			x.Duplicates, _ = checkpoint.Failing(checkpoint.OperatorOf(m.snap.manifest, t.unique.Name))
 		}
 		all = append(all, x)
 	}

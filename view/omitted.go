@@ -22,6 +22,9 @@ func (f *Follower) Omitted(view int) Omitted {
 	return omitted
 }
 
+// Indexes returns the indexes of a view, as of the same checkpoint as Omitted.
+func (f *Follower) Indexes(view int) []*Index { return f.tracks[view].view.Indexes() }
+
 // Omitted describes the input that was missing from the view. If the view has changed since, it
 // reports only whether anything can have been.
 func (p *Past) Omitted() Omitted {

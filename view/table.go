@@ -63,6 +63,7 @@ type table struct {
 
 	index   *plan.IndexSpec // nil unless the table is an index
 	indexed string          // of such an index: the operator of its view
+	unique  *plan.Node      // of such an index: see plan.Plan.UniqueCheckOf
 }
 
 // newTable prepares a checkpointed table for reading. N is the plan node that owns the table.

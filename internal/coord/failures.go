@@ -28,7 +28,7 @@ func (m *Machine) tooManyFailing(manifest *pb.Manifest, reports []*pb.Report) er
 		if failing == 0 { // which saves looking the operator up
 			continue
 		}
-		if !m.showsNewFailures(manifest, o.Name, failing) {
+		if !m.showsNewFailures(manifest, o.Name, failing) || checksUniqueness(manifest, o.Name) {
 			continue
 		}
 		refuse := func(err error) error { return operatorError{o.Name, base.WithKind(base.Invalid, err)} }

@@ -122,7 +122,7 @@ func (d *digester) rows(n *plan.Node) digest {
 func passesRows(n *plan.Node) bool {
 	switch n.Kind {
 	case plan.KindFilter, plan.KindProject, plan.KindKeyBy, plan.KindTrim, plan.KindBackfill, plan.KindView,
-		plan.KindNormalize, plan.KindArrival:
+		plan.KindNormalize, plan.KindArrival, plan.KindUnique:
 		return true
 	}
 	// A plain copy of a table omits the conversion of upserts to a changelog and back.

@@ -51,6 +51,7 @@ var kinds = map[plan.NodeKind]operator.Kind{
 	plan.KindFinal:     changelog.FinalKind{},
 	plan.KindView:      changelog.ViewKind{},
 	plan.KindIndex:     index.Kind{},
+	plan.KindUnique:    index.UniqueKind{},
 	plan.KindSink:      changelog.SinkKind{},
 	plan.KindSinkNow:   changelog.SinkKind{},
 	plan.KindJoin:      join.Kind{},
@@ -107,7 +108,7 @@ func Kinds() iter.Seq2[plan.NodeKind, operator.Kind] { return maps.All(kinds) }
 // in alphabetical order. Tests run over this list.
 func StatefulKinds() []plan.NodeKind {
 	internal := []plan.NodeKind{plan.KindNormalize, plan.KindView, plan.KindIndex, plan.KindArrange,
-		plan.KindMemo, plan.KindHistory, plan.KindRecall}
+		plan.KindMemo, plan.KindHistory, plan.KindRecall, plan.KindUnique}
 	return slices.Sorted(func(yield func(plan.NodeKind) bool) {
 		for name, kind := range kinds {
 			_, stateless := kind.(interface{ IsStateless() })

@@ -127,7 +127,7 @@ var modelled = []plan.NodeKind{plan.KindChanges, plan.KindFinal, plan.KindJoin, 
 	plan.KindOver, plan.KindDuring, plan.KindNormalize, plan.KindInserts, plan.KindBackfill, plan.KindIndex,
 	plan.KindCarry, plan.KindArrange, plan.KindImport, plan.KindChangedKeys, plan.KindReferrers, plan.KindFacts,
 	plan.KindDeltaJoin, plan.KindJoined,
-	plan.KindCall, plan.KindMemo, plan.KindMatch, plan.KindHistory, plan.KindRecall}
+	plan.KindCall, plan.KindMemo, plan.KindMatch, plan.KindHistory, plan.KindRecall, plan.KindUnique}
 
 // Operators without state keep the sign of each row, since a retraction that became an insert would
 // count twice instead of not at all. Operators with state that cannot take a row back say so.

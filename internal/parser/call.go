@@ -215,8 +215,11 @@ func (p *parser) orderBy() []SortKey {
 	return separated(p, p.sortKey)
 }
 
-func (p *parser) sortKey() SortKey {
-	k := SortKey{Expr: p.expr(), Descending: p.takeAny("asc", "desc") == "desc"}
+func (p *parser) sortKey() SortKey { return p.directionOf(p.expr()) }
+
+// directionOf parses the rest of a sort key.
+func (p *parser) directionOf(e Expr) SortKey {
+	k := SortKey{Expr: e, Descending: p.takeAny("asc", "desc") == "desc"}
 	if !k.Descending && p.take("using") {
 		op := p.takeAny("<", ">")
 		if op == "" {

@@ -46,14 +46,15 @@ func ParseScriptWithin(limit Limit, source string) (all []Statement, err error) 
 var statementWords = strings.Fields(`select with values table create drop insert update delete truncate copy explain
 	describe subscribe refresh flush set reset show`)
 
-var unsupportedStatements = wordSet(`analyze call cluster do grant import load merge notify
-	reindex revoke vacuum`)
+var unsupportedStatements = wordSet(`call cluster do import load merge notify reindex revoke`)
 
 func (p *parser) statement() (s Statement) {
 	defer p.descend()()
 	first := p.peek(0)
 	switch s = p.sessionStatement(); {
 	case s != nil:
+	case p.ignoredTag() != "":
+		s = p.ignored()
 	case p.seesWriteAfterWith():
 		s = p.writeAfterWith()
 	case first.key == "(", first.key == "table", p.seesQuery(0):
@@ -186,8 +187,10 @@ func (p *parser) create() Statement {
 // createKind parses the rest of CREATE, from the word that names the kind of object.
 func (p *parser) createKind(replace bool) Statement {
 	p.refuse("recursive", "CREATE RECURSIVE VIEW")
-	if p.sees("unique", "index") {
-		p.unsupported("CREATE UNIQUE INDEX is not supported: remove UNIQUE, or declare a PRIMARY KEY in the table")
+	if p.take("unique", "index") {
+		index := p.createIndex()
+		index.Unique = true
+		return index
 	}
 	if p.take("function") {
 		return p.createFunction(replace)
@@ -225,13 +228,12 @@ func (p *parser) createKind(replace bool) Statement {
 	default:
 		v := &CreateView{Materialized: kind != "view", Replace: replace, IfNotExists: p.take("if", "not", "exists")}
 		v.Name, v.Columns = p.qualifiedName(), p.columnList()
-		if v.Materialized && p.take("with") {
-			v.Options = p.options()
+		if v.Materialized {
+			v.Options = p.viewOptions()
 		}
 		p.expect("as")
 		v.Query = p.query()
-		p.take("with", "data")
-		p.refuse("with", "WITH NO DATA")
+		p.takeAny("with data", "with no data") // The REFRESH that must follow finds the view built.
 		return v
 	}
 }

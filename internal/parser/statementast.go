@@ -67,12 +67,14 @@ type MirrorOverride struct {
 	To, Options []Option // either may be nil
 }
 
-// CreateIndex is CREATE INDEX without UNIQUE.
+// CreateIndex is CREATE INDEX.
 type CreateIndex struct {
 	Span
 	Name        *Ident // may be nil
 	IfNotExists bool
 	Table       []Ident
+	Unique      bool
+	Method      string // empty: btree
 	Keys        []SortKey
 	Include     []Ident
 	Where       Expr // may be nil

@@ -40,4 +40,5 @@ type QueryTraits struct {
 	HasTop         bool              `json:"top,omitzero"`
 	HasTimeWindow  bool              `json:"time_window,omitzero"`
 	JSONCollations map[string]string `json:"json_collations,omitzero"` // as in Relation
+	ImplicitClock  bool              `json:"implicit_clock,omitzero"`  // likewise
 }

@@ -9,6 +9,19 @@ func (p *Plan) IndexInputs(index *Node) (backfill, view *Node) {
 	return backfill, p.Nodes[backfill.Inputs[0]]
 }
 
+// UniqueSpec describes a node of KindUnique. The key of its input is that of the index.
+type UniqueSpec struct{}
+
+// UniqueCheckOf returns the node of KindUnique before an index, or nil if the index is not unique.
+func (p *Plan) UniqueCheckOf(index *Node) *Node {
+	for n := index; n.Kind != KindBackfill; n = p.Nodes[n.Inputs[0]] {
+		if n.Kind == KindUnique {
+			return n
+		}
+	}
+	return nil
+}
+
 // IndexScanRule lets a query read an index of a view instead of all its rows. Jobs read no indexes.
 const IndexScanRule = "index-scan"
 

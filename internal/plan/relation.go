@@ -3,6 +3,7 @@ package plan
 import (
 	"maps"
 	"slices"
+	"time"
 )
 
 // RelationKind is the role of a relation in its job.
@@ -19,7 +20,7 @@ const (
 // ID returns the Relation.ID for a name.
 func (k RelationKind) ID(name string) string { return string(k) + ":" + name }
 
-// Relation is a table, view or sink as its SQL declares it. It is for display only. The nodes
+// Relation is a table, view or sink as its SQL declares it. No operator depends on it. The nodes
 // do not show this, because the optimizer inlines views, prunes columns and shares operators. The
 // web page cannot parse the script instead, because a job in Go links no SQL.
 type Relation struct {
@@ -36,11 +37,29 @@ type Relation struct {
 	Nodes []string `json:"nodes,omitempty"`
 	// Origins has the columns that a materialized view takes unchanged from captured tables, by name.
 	Origins map[string]ColumnOrigin `json:"origins,omitempty"`
+	// Zone and Clock are the time zone of a materialized view, and the step of its now(). Both may be zero.
+	Zone  string        `json:"zone,omitempty"`
+	Clock time.Duration `json:"clock,omitzero"`
+	// ImplicitClock is set for a client view whose now() advances by ImplicitClockStep.
+	ImplicitClock bool `json:"implicit_clock,omitzero"`
 	// JSONCollations is set for a materialized view, as in connectors.WithJSONCollations.
 	JSONCollations map[string]string `json:"json_collations,omitempty"`
 	// Stars has the captured tables that a view or a sink selects with *. It maps the name of each source to the
 	// columns that the statement knows of it.
 	Stars map[string][]string `json:"stars,omitempty"`
+}
+
+// ImplicitClockStep is the option clock of a client view that needs one, and has none.
+const ImplicitClockStep = time.Minute
+
+// Relation returns the relation with an ID, or nil.
+func (p *Plan) Relation(id string) *Relation {
+	for _, r := range p.Relations {
+		if r.ID == id {
+			return r
+		}
+	}
+	return nil
 }
 
 // Renamed returns a copy of r whose nodes have other names. A node may have got several, or none.

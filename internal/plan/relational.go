@@ -19,6 +19,7 @@ const (
 	KindFinal     NodeKind = "final"     // the rows that remain of a changelog at the end of input
 	KindView      NodeKind = "view"      // View: the current rows of its input, stored for readers of the bucket
 	KindIndex     NodeKind = "index"     // Index: the rows of a view in another order, for the same readers
+	KindUnique    NodeKind = "unique"    // passes all rows to a unique index, and reports repeated keys as failures
 	KindDuring    NodeKind = "during"    // During
 	KindRecall    NodeKind = "recall"    // Recall
 

@@ -124,6 +124,7 @@ func (s ImmediateSinkSpec) describe(n *Node) { n.Kind, n.Sink = KindSinkNow, new
 func (UnionSpec) describe(n *Node)           { n.Kind = KindUnion }
 func (LateRowsSpec) describe(n *Node)        { n.Kind = KindLateRows }
 func (FinalSpec) describe(n *Node)           { n.Kind = KindFinal }
+func (UniqueSpec) describe(n *Node)          { n.Kind = KindUnique }
 func (BackfillSpec) describe(n *Node)        { n.Kind = KindBackfill }
 func (InsertsSpec) describe(n *Node)         { n.Kind = KindInserts }
 

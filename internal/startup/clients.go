@@ -34,6 +34,8 @@ type clientEdit struct {
 	touched  []string // views whose statements a request or an undo has changed
 	retried  []string // views that a client has asked to build again
 	undone   []string // views that are removed, because their first build has failed or was canceled
+
+	remedied []*pb.Rejection // of indexes whose statements are undone, so that their views can stay
 }
 
 // storedClients returns the statements of clients that a start from last, which may be nil, begins with.
@@ -89,18 +91,18 @@ func (e clientEdit) undoFailedBuilds(intent Intent, last *pb.Manifest) (_ client
 	if e.stored == nil || intent.Rejections == nil {
 		return e, false
 	}
-	causes := map[string]string{} // by view
+	causes := map[string]*pb.Rejection{} // by view
 	for _, r := range intent.Rejections {
 		for _, n := range resultsFailedBy(e.stored, last, r) {
 			if n.View != nil && clientview.Progress(last, e.stored, n.View.Name) != "" {
-				causes[n.View.Name] = cmp.Or(causes[n.View.Name], r.Error)
+				causes[n.View.Name] = cmp.Or(causes[n.View.Name], r)
 			}
 		}
 	}
 	undos := e.undos
 	e.undos = nil
 	for _, undo := range undos {
-		failed := slices.IndexFunc(undo.Built, func(view string) bool { return causes[view] != "" })
+		failed := slices.IndexFunc(undo.Built, func(view string) bool { return causes[view] != nil })
 		earlier := request.Clients.OutcomeOf(last, undo.Request)
 		if failed < 0 || earlier == nil { // Without an outcome, no client can learn of the undo.
 			e.undos = append(e.undos, undo)
@@ -108,7 +110,13 @@ func (e clientEdit) undoFailedBuilds(intent Intent, last *pb.Manifest) (_ client
 		}
 		view := undo.Built[failed]
 		refusal := refusalOf(sqlstate.DataException, fmt.Sprintf("the view %q has failed while it was built, so the "+
-			"statement is undone: %s", view, causes[view]))
+			"statement is undone: %s", view, causes[view].Error))
+		if n := e.stored.Node(causes[view].Operator); n != nil && n.Index != nil {
+			e.remedied = append(e.remedied, causes[view])
+			if e.stored.UniqueCheckOf(n) != nil {
+				refusal = refusalOf(sqlstate.UniqueViolation, causes[view].Error)
+			}
+		}
 		e.revert(undo, earlier, refusal)
 		found = true
 	}

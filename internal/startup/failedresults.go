@@ -170,6 +170,9 @@ func newFailures(outline *plan.Plan, intent Intent, last *pb.Manifest) (failed [
 		if rejection.Cause == pb.Rejection_CHANGED_DESTINATION { // the table is copied again at once
 			continue
 		}
+		if slices.Contains(intent.clients.remedied, rejection) {
+			continue
+		}
 		results := resultsFailedBy(was, last, rejection)
 		if slices.Contains(intent.remedied, rejection) {
 			results = resultsLostTo(was, last, rejection)

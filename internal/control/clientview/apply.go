@@ -347,6 +347,9 @@ func (e *editor) createIndex(text string, c *parser.CreateIndex) *plan.Refusal {
 	case indexes == maxIndexes:
 		return refusal(sqlstate.LimitExceeded, 0, "a view can have at most %d indexes", maxIndexes)
 	}
+	if why := c.WhyOmitted(); why != "" {
+		e.notice("the index %q is accepted, but not built, because %s", s.Client.Index, why)
+	}
 	e.Script = append(e.Script, s)
 	addTo(&e.Touched, view)
 	addTo(&e.Built, view)

@@ -8,6 +8,9 @@
 // so the index and the view contain the same rows at every checkpoint. An index that an edit adds
 // replays the view while the job runs.
 //
+// A unique index also has a key-by on its columns and a [UniqueKind] after the backfill. It cannot
+// refuse a change that the source has committed, so it reports duplicates as failing rows.
+//
 // # State
 //
 // The table has the layout of an objstate.Ordered. Its suffix is the sort key of the whole row (see
@@ -17,7 +20,6 @@
 //
 // # Limits
 //
-// One lane applies all changes of an index. An index enforces no constraints. Expression indexes
-// and partial indexes are not supported, because an expression could fail for a row that the view
-// contains.
+// One lane applies all changes of an index. Expression indexes and partial indexes are not
+// supported, because an expression could fail for a row that the view contains.
 package index

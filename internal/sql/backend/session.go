@@ -162,7 +162,7 @@ func (s *Session) run(ctx context.Context, st session.Statement, out session.Out
 	case *parser.Release:
 		tag, err = s.release(st, n)
 	case *parser.Query, *parser.CopyOut, *parser.Subscribe, *parser.Set, *parser.Show, *parser.Describe,
-		*parser.ShowTables, *parser.ShowCreate, *parser.Explain, *parser.Flush, *parser.Refresh:
+		*parser.ShowTables, *parser.ShowCreate, *parser.Explain, *parser.Flush, *parser.Refresh, *parser.Ignored:
 		return s.Session.Exec(ctx, st, out)
 	default:
 		return s.write(ctx, st, out)

@@ -18,23 +18,15 @@ const maxIndexColumns = 32
 
 // CheckIndex returns a *parser.Error for the forms of CREATE INDEX that a job does not support.
 func CheckIndex(source string, c *parser.CreateIndex) error {
-	unsupported := func(at parser.Expr, message string) error {
-		return &parser.Error{Source: source, Offset: at.Pos().Start, State: sqlstate.Unsupported, Message: message}
+	at, message := c.UnsupportedPart()
+	if len(c.Keys) > maxIndexColumns {
+		at = c.Keys[maxIndexColumns].Expr.Pos()
+		message = fmt.Sprintf("an index can have at most %d columns", maxIndexColumns)
 	}
-	for i, key := range c.Keys {
-		if name, ok := key.Expr.(*parser.Name); !ok || len(name.Parts) > 1 {
-			return unsupported(key.Expr, "an index takes only the names of columns: add the expression to the view "+
-				"as a column, and index that")
-		}
-		if i == maxIndexColumns {
-			return unsupported(key.Expr, fmt.Sprintf("an index can have at most %d columns", maxIndexColumns))
-		}
+	if at == nil {
+		return nil
 	}
-	if c.Where != nil {
-		return unsupported(c.Where, "a partial index is not supported: remove WHERE, or put the condition into a "+
-			"materialized view and index that")
-	}
-	return nil
+	return &parser.Error{Source: source, Offset: at.Start, State: sqlstate.Unsupported, Message: message}
 }
 
 // indexColumn returns the name in a key of an index that CheckIndex has accepted.

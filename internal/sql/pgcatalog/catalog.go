@@ -33,6 +33,7 @@ type Relation struct {
 	Rows          int64             // an estimate; unknown if Bytes is nil
 	Temporary     bool              // it ends with the session
 	Writable      bool              // the user may change its rows
+	Uncapturable  bool              // it is a table of a mirror that no materialized view can read
 	Building      string            // as in view.Materialized
 	Failure       string            // likewise, as far as the user may see it
 	Indexes       []*view.Index     // of the view of a job
@@ -65,6 +66,7 @@ type index struct {
 	name      string
 	by        []plan.Order
 	isPrimary bool
+	isUnique  bool
 	isValid   bool // queries can use it
 }
 
@@ -195,7 +197,8 @@ func (c *Catalog) indexesOf(r *Relation) (all []index) {
 		all = append(all, key)
 	}
 	for _, x := range r.Indexes {
-		all = append(all, index{oid: c.partOID(r, "index "+x.Name), name: x.Name, by: x.By, isValid: x.Ready})
+		all = append(all, index{oid: c.partOID(r, "index "+x.Name), name: x.Name, by: x.By, isValid: x.Ready,
+			isUnique: x.Unique})
 	}
 	return all
 }

@@ -19,8 +19,8 @@ func (c *Catalog) indexes() (rows []row) {
 		columns := c.columnsOf(r)
 		for _, x := range r.indexes {
 			described := row{"indexrelid": x.oid, "indrelid": r.oid, "indnatts": len(x.by), "indnkeyatts": len(x.by),
-				"indisprimary": x.isPrimary, "indisunique": x.isPrimary, "indisvalid": x.isValid, "indisready": true,
-				"indislive": true, "indimmediate": true,
+				"indisprimary": x.isPrimary, "indisunique": x.isPrimary || x.isUnique, "indisvalid": x.isValid,
+				"indisready": true, "indislive": true, "indimmediate": true,
 				"schemaname": r.Schema, "tablename": r.Name, "indexname": x.name,
 				"indexdef": x.definition(r.qualifiedName()),
 				"relid":    r.oid, "relname": r.Name, "indexrelname": x.name}
@@ -70,7 +70,7 @@ func operatorClassOf(a attribute) int64 {
 // definition returns the statement that creates the index on a table with the given name in SQL.
 func (x index) definition(table string) string {
 	command := "CREATE INDEX"
-	if x.isPrimary {
+	if x.isPrimary || x.isUnique {
 		command = "CREATE UNIQUE INDEX"
 	}
 	return fmt.Sprintf("%s %s ON %s USING btree (%s)", command, quote(x.name), table, x.keys())

@@ -90,6 +90,9 @@ func (x *execution) checkHasServed(job string, v *view.Materialized) error {
 func (x *execution) warnOfView(ctx context.Context, job string, v *view.Materialized) {
 	if x.subscription == nil { // a subscription reports them with each checkpoint
 		x.warnOfOmissions(job, v.Name, v.Omitted)
+		for _, message := range describeViolations(job+"."+v.Name, v.Indexes()) {
+			x.warn(message)
+		}
 	}
 	x.warnOfClock(job, v)
 	switch {

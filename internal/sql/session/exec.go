@@ -147,6 +147,11 @@ func (x *execution) run(ctx context.Context, out Output) (tag string, err error)
 		return fmt.Sprint("SELECT ", rows), err
 	case *parser.Set, *parser.Show:
 		return setOrShow(&x.Settings, x.Statement, out)
+	case *parser.Ignored:
+		if n.Tag == "GRANT" {
+			x.warn("no privileges were granted: the grants of a user are in the server's password file")
+		}
+		return n.Tag, nil
 	case *parser.Refresh:
 		return "REFRESH MATERIALIZED VIEW", x.refresh(ctx, n)
 	case *parser.CreateSchema:

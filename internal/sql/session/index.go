@@ -2,11 +2,15 @@ package session
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 
+	"github.com/dustin/go-humanize/english"
+
 	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/internal/parser"
+	"github.com/sabot-stream/sabot/internal/sql/declared"
 	"github.com/sabot-stream/sabot/view"
 )
 
@@ -27,6 +31,12 @@ func (x *execution) createIndex(ctx context.Context, c *parser.CreateIndex) erro
 	}
 	if err == nil && r.table == nil && r.materialized == nil {
 		err = problem(sqlstate.WrongObjectType, "%q cannot have an index, because its rows are not stored", r.name)
+	}
+	if err == nil && c.Unique {
+		err = problem(sqlstate.Unsupported, "CREATE UNIQUE INDEX is not supported outside of a job: remove UNIQUE, or "+
+			"declare a PRIMARY KEY in the table")
+	} else if err == nil && c.Method != "" {
+		return declared.CheckIndex(x.Source, c)
 	}
 	return x.at(&c.Table[0], err)
 }
@@ -53,4 +63,15 @@ func (x *execution) dropIndexes(ctx context.Context, d *parser.Drop) error {
 		}
 	}
 	return nil
+}
+
+// describeViolations returns a warning for each unique index of a view that has duplicates.
+func describeViolations(name string, indexes []*view.Index) (warnings []string) {
+	for _, index := range indexes {
+		if index.Duplicates > 0 {
+			warnings = append(warnings, fmt.Sprintf("view %s violates its unique index %q: it has %s", name, index.Name,
+				english.Plural(int(index.Duplicates), "duplicate", "")))
+		}
+	}
+	return warnings
 }

@@ -22,6 +22,9 @@ const (
 
 // refresh runs REFRESH MATERIALIZED VIEW.
 func (x *execution) refresh(ctx context.Context, n *parser.Refresh) error {
+	if x.isBuiltAtCommit(n.Name) {
+		return nil
+	}
 	return x.locked(ctx, func() error {
 		found, err := x.searchJobs(ctx, n.Name, x.afterSync(fresh.Options{}))
 		err = cmp.Or(err, found.checkMaterialized())
@@ -37,6 +40,22 @@ func (x *execution) refresh(ctx context.Context, n *parser.Refresh) error {
 		}
 		return x.checkFresh(job, v)
 	})
+}
+
+// isBuiltAtCommit reports whether the transaction has created a view under exactly this name, as a dump does.
+func (x *execution) isBuiltAtCommit(name []parser.Ident) bool {
+	e := x.DeferredEdits().pending
+	if e == nil {
+		return false
+	}
+	for _, st := range e.statements {
+		c, ok := st.Tree.(*parser.CreateView)
+		mayExist := ok && (c.Replace || c.IfNotExists)
+		if ok && c.Materialized && !mayExist && parser.Spelling(c.Name) == parser.Spelling(name) {
+			return true
+		}
+	}
+	return false
 }
 
 // refreshTemporary refreshes a materialized view of the DB. The caller holds the lock.

@@ -354,6 +354,7 @@ func (w *editWaiter) conclude(job storedJob) error {
 				view, checkpoint.FailureForReaders(job.manifest, r.Failure))
 		} else if built, err := job.commit.Find(view); err == nil && slices.Contains(w.change.Built, view) {
 			w.warnOfOmissions(w.edit.job, built.Name, built.Omitted)
+			w.noticeClock(job, view)
 		}
 	}
 	isTouched := func(view string) bool { return slices.Contains(w.change.Touched, view) }
@@ -372,6 +373,15 @@ func (w *editWaiter) conclude(job storedJob) error {
 		}
 	}
 	return nil
+}
+
+// noticeClock tells the author of a view that the job has chosen its clock.
+func (w *editWaiter) noticeClock(job storedJob, view string) {
+	r := job.plan.Relation(plan.MaterializedRelation.ID(view))
+	if w.Notify != nil && r != nil && r.ImplicitClock {
+		w.Notify(fmt.Sprintf("now() would change the view %q all the time, so it advances once a minute there. Each "+
+			"step computes the affected rows again: to choose another, write WITH (clock = '1h')", view))
+	}
 }
 
 // leaveToJob ends the statement, because nothing can be expected of the job for now. Like a read, it fails only

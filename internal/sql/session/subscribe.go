@@ -71,7 +71,8 @@ type subscribedView struct {
 	// before the view is read again.
 	rows *bag
 	// omissions are the warnings about missing rows that the client has got, and that still apply.
-	omissions []string
+	omissions  []string
+	violations []string // likewise, for its unique indexes
 }
 
 // subscribe sends the rows of a query, and then their changes, until ctx ends or an error occurs.
@@ -312,6 +313,13 @@ func (s *subscription) reportOmissions() {
 		return
 	}
 	for i, v := range s.views {
+		violations := describeViolations(s.job+"."+v.Name, s.follower.Indexes(i))
+		for _, message := range violations {
+			if !slices.Contains(v.violations, message) {
+				s.Warn(message)
+			}
+		}
+		v.violations = violations
 		omissions := s.describeOmissions(s.job, v.Name, s.follower.Omitted(i))
 		if slices.Equal(omissions, v.omissions) {
 			continue

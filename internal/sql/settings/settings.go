@@ -60,6 +60,7 @@ var own = []definition{
 	{"timezone_abbreviations", "Default", only("Default")},
 	{"transaction_isolation", "read committed", isolation},
 	{"transaction_read_only", "off", boolean},
+	{"transaction_timeout", "0", only("0")}, // pg_dump 17 sets it, whatever the server's version
 	{"transform_null_equals", "off", only("off", "false")},
 }
 

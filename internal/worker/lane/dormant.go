@@ -33,7 +33,7 @@ func (b *builder) mayBeDormant(st *planner.Stage, l *keyedLane) bool {
 func isPassive(n *plan.Node) bool {
 	switch n.Kind {
 	case plan.KindFilter, plan.KindProject, plan.KindTrim, plan.KindUnion, plan.KindUnnest, plan.KindKeyBy,
-		plan.KindBackfill, plan.KindIndex:
+		plan.KindBackfill, plan.KindIndex, plan.KindUnique:
 		return true
 	case plan.KindCarry, plan.KindChangedKeys, plan.KindReferrers, plan.KindFacts, plan.KindDeltaJoin, plan.KindJoined:
 		return true // see activateForImports

@@ -38,7 +38,7 @@ func TestFailedFirstBuildIsUndone(t *testing.T) {
 			c.says("begin;"+big+";"+tooDeep+"; commit", "error 22000", "the statement is undone", "max_depth")
 			c.want("select count(*) from pg_matviews where matviewname <> 'total'", "0")
 
-			c.says("create materialized view shop.v as select 1 / (cents - 10) from orders", "warning: view shop.v omits 1 row")
+			c.says("create materialized view shop.v as select 1 / (cents - 10) from orders", "the statement is undone")
 			c.do(deep)
 			c.says(tooDeep, "the statement is undone")
 			s.order(1, "ann", 11)
@@ -352,7 +352,9 @@ func TestLastRowsOfAFailedViewKeepTheirOmissions(t *testing.T) {
 	s := startShop(t, takesViews)
 	c := s.connect()
 	c.do("create materialized view shop.a as select cents from orders")
-	c.says("create materialized view shop.b as select 1 / (cents - 10) from a", "omits 1 row")
+	c.do("create materialized view shop.b as select 1 / cents from a")
+	s.order(4, "eve", 0)
+	c.says("table shop.b", "omits 1 row")
 	c.says("create or replace materialized view shop.a as select who from orders", "shop.b is set aside")
 	c.says("reset max_staleness; table shop.b", "has failed", "omits 1 row")
 }

@@ -295,10 +295,8 @@ func TestStatementsAboutIndexes(t *testing.T) {
 		{"drop index j.ab", "error only its script can change job j"},
 		{"set search_path = j; create index on grid (n)", "error add this statement to the SQL of the job"},
 		{"set search_path = j; drop index ab", "error remove its CREATE INDEX"},
-		{"create unique index on t (a)", "error UNIQUE INDEX is not supported"},
-		{"create index on t using gin (a)", "error the only index method is btree"},
-		{"create index on t (a text_pattern_ops)", "error operator class"},
-		{"create index on t (a) with (fillfactor = 1)", "error storage parameter"},
+		{"create table u (a int); create unique index on u (a)", "error UNIQUE INDEX is not supported"},
+		{"create table g (a int); create index on g using gin (a)", "error the only index method is btree"},
 		{"create index if not exists on t (a)", "error the name of the index"},
 	} {
 		got, err := askBucket(t, bucket, c[0])

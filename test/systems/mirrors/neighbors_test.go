@@ -56,6 +56,8 @@ var residents = []struct{ name, definition string }{
 // neighborKind is a view that might harm others. In its definition, NAME stands for its name.
 type neighborKind struct {
 	name, definition string
+	// prepare corrects the rows that would fail a client's first build. The next input has more of them.
+	prepare string
 	// obstruct runs before the view is created, and keeps its build from ending. It may be nil.
 	obstruct func(h *neighborhood, view string) (release func())
 	// misbehave runs once the view has been built. It may be nil.
@@ -68,7 +70,8 @@ var neighborKinds = []neighborKind{
 	{name: "bad_column", definition: "as select zip, count(*) from events group by 1"},
 	{name: "bad_field", definition: "as select max((size).cm) from events"},
 	{name: "bad_join", definition: fmt.Sprintf(joinWith, "zip")},
-	{name: "bad_expression", definition: "as select id, 1 / (cents % 2) from orders"},
+	{name: "bad_expression", definition: "as select id, 1 / (cents % 2) from orders",
+		prepare: "update orders set cents = cents | 1"},
 	{name: "other_ttl", definition: "with (state_ttl = '1 hour') " + sumOfEach},
 	{name: "other_watermark", definition: fmt.Sprintf(sumPerDay, "hasty")},
 	{name: growingState, isSlow: true, definition: fmt.Sprintf(`as select id, n, repeat(md5(cents::text), 32)

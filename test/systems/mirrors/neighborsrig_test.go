@@ -343,6 +343,10 @@ func (h *neighborhood) moveIn(k neighborKind) {
 		h.abandonBuild(k)
 		return
 	}
+	if k.prepare != "" {
+		h.alone.from.Exec(k.prepare)
+		h.crowded.from.Exec(k.prepare)
+	}
 	h.crowded.edit(k.create(k.name), k.name, isBuilt)
 	h.neighbors = append(h.neighbors, k.name)
 	if k.misbehave != nil {

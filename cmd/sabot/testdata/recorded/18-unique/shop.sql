@@ -1,0 +1,7 @@
+-- A unique index counts the rows of each key. This script belongs to its bucket, so do not edit it.
+CREATE TABLE orders (id bigint PRIMARY KEY, store int, cents bigint, rate numeric, note text)
+  WITH (connector = 'file', url = 'in/orders/*.jsonl', debezium = true, watch = '1s');
+
+CREATE MATERIALIZED VIEW totals AS SELECT store, sum(cents) AS cents FROM orders GROUP BY store;
+CREATE UNIQUE INDEX by_store ON totals (store);
+-- check: select store, cents from shop.totals order by store limit 3

@@ -1,0 +1,122 @@
+package clientviews
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"testing"
+
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
+)
+
+func TestFirstBuildFailsOnASingleRow(t *testing.T) {
+	tier.Integration(t)
+	s := startShop(t, takesViews+ownView)
+	c := s.connect()
+	const ratios = "create or replace materialized view shop.v as select id, 60 / (cents - 20) as n from orders"
+	c.says(ratios, "error 22000", "the statement is undone", "division by zero", "guard the expression")
+	c.says("create materialized view shop.v as select 1 / n from (values (0), (1)) t(n)", "error", "division by zero")
+	c.hasViews("total")
+
+	c.do(ratios + " where cents <> 20")
+	c.do("set allow_state_loss = on")
+	c.says(ratios, "error 22000", "division by zero")
+	c.want("select n from shop.v order by id", "-6 6")
+	s.order(2, "bob", 80)
+	c.do(ratios)
+
+	// Later failures cause warnings, and fail neither an index nor another view.
+	s.order(1, "ann", 20)
+	c.says("select n from shop.v order by id", "omits 1 row", "1 6")
+	c.try("create unique index on shop.v (id); create materialized view shop.w as select sum(n) from v")
+	c.says("table shop.w", "omits 1 row", "7")
+}
+
+func TestUniqueIndex(t *testing.T) {
+	tier.Integration(t)
+	s := startShop(t, takesViews+ownView)
+	c := s.connect()
+	const view = "create or replace materialized view shop.v as select id, nullif(who, '') as who from orders"
+	const index = "create unique index people on shop.v (who)"
+	c.says("begin;"+view+";"+index+"; commit", "error 23505", `could not create unique index "people"`, "ann")
+	c.hasViews("total")
+	c.do(view)
+	id := s.idOf("v")
+	c.says(index, "error 23505", "ann")
+	c.want("select count(*) from shop.v", "3")
+	if s.idOf("v") != id {
+		t.Error("the refused index has cost the view its state")
+	}
+	c.says("create unique index on shop.v (lower(who))", "error 0A000", "add the expression to the view")
+
+	s.order(3, "", 30)
+	s.order(4, "", 40)
+	c.do(index)
+	c.says("select indexdef from pg_indexes where indexname = 'people'", "CREATE UNIQUE INDEX")
+	c.do("set allow_state_loss = on")
+	c.says("create or replace materialized view shop.v as select id, who from orders", "error 23505")
+
+	people, random := []string{"ann", "bob", "", ""}, rand.New(rand.NewPCG(1, 1))
+	for step := range 16 {
+		if step%6 == 5 {
+			s.restartWith(s.script)
+		}
+		i := random.IntN(len(people))
+		people[i] = []string{"ann", "bob", "", ""}[random.IntN(4)]
+		s.order(i+1, people[i], 1)
+		anns, bobs := strings.Count(fmt.Sprint(people), "ann"), strings.Count(fmt.Sprint(people), "bob")
+		const query = "select '=' || count(*) from shop.v where who = 'ann'"
+		if n := max(0, anns-1) + max(0, bobs-1); n > 0 {
+			c.says(query, fmt.Sprintf(`violates its unique index "people": it has %d duplicate`, n), fmt.Sprint("=", anns))
+		} else {
+			c.want(query, fmt.Sprint("=", anns))
+		}
+	}
+	s.order(5, "eve", 1)
+	s.order(6, "eve", 1)
+	c.says("table shop.v", "violates")
+	c.want("drop index shop.people; select count(*) from shop.v", "6")
+}
+
+func TestViewGetsAClockOnlyIfItNeedsOne(t *testing.T) {
+	tier.Integration(t)
+	s := startShop(t, takesViews+ownView)
+	c := s.connect()
+	var notices string
+	c.session.Notify = func(message string) { notices += message }
+	c.do("create materialized view shop.exact as select id from orders where to_timestamp(cents) < now()")
+	c.do("create materialized view shop.hourly with (clock = '1h') as select id, now() from orders")
+	c.do("create materialized view shop.ages as select id, now() - to_timestamp(cents) as age from orders")
+	if strings.Count(notices, "once a minute") != 1 || !strings.Contains(notices, `"ages" all the time`) {
+		t.Errorf("got the notices %q", notices)
+	}
+	id := s.idOf("ages")
+	s.restartWith(s.script + "create view unused as select 1;")
+	c.want("select extract(second from age)::int from shop.ages order by id", "50 40 30")
+	if s.idOf("ages") != id {
+		t.Error("the view was built again")
+	}
+}
+
+func TestStatementsOfADump(t *testing.T) {
+	tier.Integration(t)
+	c := startShop(t, takesViews+ownView).connect()
+	c.do(`SET default_tablespace = ''; SET default_table_access_method = heap; SET transaction_timeout = 0;
+		BEGIN;
+		CREATE MATERIALIZED VIEW shop.v WITH (fillfactor='70', autovacuum_enabled='false') AS
+			SELECT who, sum(cents) AS cents FROM orders GROUP BY who WITH NO DATA;
+		ALTER MATERIALIZED VIEW shop.v OWNER TO app;
+		CREATE UNIQUE INDEX a ON shop.v USING btree (who text_pattern_ops DESC) WITH (fillfactor='90');
+		ALTER TABLE shop.v CLUSTER ON a;
+		COMMENT ON INDEX shop.a IS 'for a concurrent refresh';
+		CREATE INDEX b ON shop.v USING hash (cents);
+		REFRESH MATERIALIZED VIEW shop.v; ANALYZE shop.v;
+		COMMIT`)
+	for _, rest := range []string{"USING gin (who public.gin_trgm_ops)", "(lower(who))", "(who) WHERE (cents > 0)"} {
+		c.says("CREATE INDEX c ON shop.v "+rest, "accepted, but not built")
+		c.do("DROP INDEX shop.c")
+	}
+	c.says("GRANT SELECT ON TABLE shop.v TO reader", "warning: no privileges were granted")
+	c.says("REVOKE ALL ON TABLE shop.v FROM reader", "error 0A000")
+	c.want("select * from shop.v order by who desc limit 2", "bob,20 ann,40")
+}
