@@ -40,7 +40,7 @@ type cli struct {
 	Script  scriptCmd  `cmd:"" group:"Examine and repair" help:"Print the SQL that a job runs."`
 	State   stateCmd   `cmd:"" group:"Examine and repair" help:"Read a job's keyed state."`
 	Fsck    fsckCmd    `cmd:"" group:"Examine and repair" help:"Verify a job's last checkpoint. Exit code 1 if it is damaged."`
-	Verify  verifyCmd  `cmd:"" group:"Examine and repair" help:"Compare mirrored tables with their destinations, and repair them."`
+	Verify  verifyCmd  `cmd:"" group:"Examine and repair" help:"Compare views and mirrored tables with their source database."`
 	Repair  repairCmd  `cmd:"" group:"Examine and repair" help:"Ask a job to take a new snapshot, rebuild a view or start over."`
 	Recover recoverCmd `cmd:"" group:"Examine and repair" help:"Restore the newest intact state of a damaged job, after confirmation."`
 

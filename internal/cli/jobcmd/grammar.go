@@ -40,7 +40,7 @@ type Program[P any] struct {
 		Show   ShowLetters   `cmd:"" help:"Show dead letters with their records."`
 		Replay ReplayLetters `cmd:"" help:"Pass rejected records through the job again, or rejected rows to their sink, once."`
 	} `cmd:"" group:"Operate and repair" help:"List, show and replay the job's dead letters."`
-	Verify  Verify  `cmd:"" group:"Operate and repair" help:"Compare the job's mirrored tables with their destinations. Exit code 1 if rows differ, 2 if that is unknown."`
+	Verify  Verify  `cmd:"" group:"Operate and repair" help:"Compare the job's views and mirrored tables with their source database. Exit code 1 if rows differ, 2 if that is unknown."`
 	Repair  Repair  `cmd:"" group:"Operate and repair" help:"Ask the job to take a new snapshot, rebuild a view or start over."`
 	Recover Recover `cmd:"" group:"Operate and repair" help:"Find the newest intact state of a job whose bucket is damaged, and restore it after confirmation or with --yes."`
 	Remove  Remove  `cmd:"" group:"Operate and repair" name:"rm" help:"Remove the job, and what it has created in other systems, after confirmation or with --yes."`

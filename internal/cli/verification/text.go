@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"unicode"
 
 	"github.com/dustin/go-humanize"
 	"github.com/dustin/go-humanize/english"
@@ -16,13 +17,22 @@ import (
 // printResult prints a line for a table, and one for each difference. when follows the table's
 // name.
 func printResult(w io.Writer, r verify.Result, when string) {
-	fmt.Fprintf(w, "%s.%s%s: %s\n", r.Mirror, r.Table, when, headline(r))
+	name, where := r.Mirror+"."+r.Table, "at the destination"
+	if r.View != "" {
+		name, where = "view "+r.View, "in the view"
+	}
+	fmt.Fprintln(w, printable(name+when+": "+headline(r)))
 	for _, d := range r.Differences {
-		fmt.Fprintf(w, "  %s\n", describe(d))
+		fmt.Fprintf(w, "  %s\n", printable(describe(d, where)))
 	}
 	if more := r.Differing - len(r.Differences); more > 0 && len(r.Differences) > 0 {
 		fmt.Fprintf(w, "  ... and %s more\n", humanize.Comma(int64(more)))
 	}
+}
+
+// printable replaces control characters, because clients choose the names of views and columns.
+func printable(line string) string {
+	return strings.Join(strings.FieldsFunc(line, unicode.IsControl), " ")
 }
 
 func headline(r verify.Result) (text string) {
@@ -34,7 +44,7 @@ func headline(r verify.Result) (text string) {
 	case verify.Equal:
 		text = "equal, " + rows(r.Rows)
 	case verify.Different:
-		text = differing
+		text = strings.TrimSuffix(differing+": "+r.Reason, ": ")
 	case verify.Unconfirmed:
 		return differing + ", unconfirmed: " + r.Reason
 	case verify.Skipped:
@@ -50,14 +60,14 @@ func headline(r verify.Result) (text string) {
 
 func rows(n int64) string { return humanize.Comma(n) + english.PluralWord(int(n), " row", " rows") }
 
-func describe(d verify.Difference) string {
+func describe(d verify.Difference, where string) string {
 	var key, details []string
 	for _, f := range d.Key {
 		key = append(key, f.Column+" = "+quote(f.Value))
 	}
 	for _, m := range d.Columns {
-		details = append(details, fmt.Sprintf("%s is %s at the source, %s at the destination",
-			m.Column, quote(m.Source), quote(m.Destination)))
+		details = append(details, fmt.Sprintf("%s is %s at the source, %s %s",
+			m.Column, quote(m.Source), quote(m.Destination), where))
 	}
 	if max(d.AtSource, d.AtDestination) > 1 {
 		details = append(details, fmt.Sprintf("%d at the source, %d at the destination", d.AtSource, d.AtDestination))
@@ -77,10 +87,13 @@ func quote(value *string) string {
 	return strconv.Quote(*value)
 }
 
-func printSummary(w io.Writer, tables []Table) {
+func printCounts(w io.Writer, noun string, results []verify.Result) {
+	if len(results) == 0 {
+		return
+	}
 	counts := map[verify.Verdict]int{}
-	for _, t := range tables {
-		counts[t.latest().Verdict]++
+	for _, r := range results {
+		counts[r.Verdict]++
 	}
 	var parts []string
 	order := []verify.Verdict{verify.Equal, verify.Different, verify.Unconfirmed, verify.Failed, verify.Skipped}
@@ -89,8 +102,11 @@ func printSummary(w io.Writer, tables []Table) {
 			parts = append(parts, fmt.Sprintf("%d %s", counts[v], v))
 		}
 	}
-	fmt.Fprintf(w, "%s: %s.\n", english.Plural(len(tables), "table", ""), strings.Join(parts, ", "))
-	if counts[verify.Unconfirmed] > 0 {
+	fmt.Fprintf(w, "%s: %s.\n", english.Plural(len(results), noun, ""), strings.Join(parts, ", "))
+}
+
+func printAdvice(w io.Writer, tables []Table) {
+	if slices.ContainsFunc(tables, func(t Table) bool { return t.latest().Verdict == verify.Unconfirmed }) {
 		fmt.Fprintln(w, "Unconfirmed rows may be changes that the job has yet to publish. All other rows are equal. "+
 			"To decide, verify again while the job runs.")
 	}

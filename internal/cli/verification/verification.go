@@ -1,5 +1,5 @@
 // Package verification implements the verify command, which compares mirrored tables with their
-// destinations.
+// destinations, and views with their queries.
 package verification
 
 import (
@@ -31,11 +31,11 @@ const (
 
 // Flags are the flags of the verify command.
 type Flags struct {
-	Table   []string      `help:"Verify only this table, named as TABLE, SCHEMA.TABLE or MIRROR.SCHEMA.TABLE. May be repeated." placeholder:"NAME" env:"-"`
+	Table   []string      `help:"Verify only this view or table, named as TABLE, SCHEMA.TABLE or MIRROR.SCHEMA.TABLE. May be repeated." placeholder:"NAME" env:"-"`
 	Repair  bool          `help:"Ask the job to read the rows that differ again, and wait for that if it is running." env:"-"`
 	Show    int           `help:"Number of differences to print for each table, at most 100; 0 prints no values (default ${default})." default:"10" placeholder:"N"`
 	JSON    bool          `help:"Print JSON."`
-	Timeout time.Duration `name:"cmd-timeout" help:"Time limit for each wait until the job has caught up and published (default ${default})." default:"10m" placeholder:"DURATION"`
+	Timeout time.Duration `name:"cmd-timeout" help:"Time limit for each wait until the job has caught up and published, and for each view (default ${default})." default:"10m" placeholder:"DURATION"`
 }
 
 // Command is a verify command.
@@ -74,8 +74,9 @@ func (t Table) latest() verify.Result {
 
 // Report is the output of the command in JSON.
 type Report struct {
-	Job    string  `json:"job"`
-	Tables []Table `json:"tables"`
+	Job    string          `json:"job"`
+	Tables []Table         `json:"tables"`
+	Views  []verify.Result `json:"views,omitempty"`
 }
 
 // Run verifies the tables, prints the results, and returns the exit code. That is ExitUnknown after
@@ -85,7 +86,7 @@ func (c Command) Run(ctx context.Context) (int, error) {
 	if err != nil {
 		return ExitUnknown, err
 	}
-	tables, err := c.selectTables(manifest)
+	tables, views, err := c.selectRelations(manifest)
 	if err != nil {
 		return ExitUnknown, err
 	}
@@ -101,7 +102,7 @@ func (c Command) Run(ctx context.Context) (int, error) {
 
 	report := Report{Job: manifest.Job, Tables: make([]Table, len(tables))}
 	rate := c.Rate
-	if rate > 0 {
+	if rate > 0 && len(tables) > 0 {
 		rate = max(1, rate/min(concurrency, len(tables)))
 	}
 	inOrder(len(tables), func(i int) {
@@ -114,6 +115,13 @@ func (c Command) Run(ctx context.Context) (int, error) {
 	if c.Repair && ctx.Err() == nil {
 		err = c.repair(ctx, report.Tables, rate)
 	}
+	for _, name := range views { // One at a time, because each needs a replication slot.
+		r := c.abridge(c.Job.VerifyView(ctx, cache, name))
+		report.Views = append(report.Views, r)
+		if !c.JSON && ctx.Err() == nil {
+			printResult(c.Out, r, "")
+		}
+	}
 	if ctx.Err() != nil {
 		return ExitUnknown, context.Cause(ctx)
 	}
@@ -124,28 +132,41 @@ func (c Command) Run(ctx context.Context) (int, error) {
 	return code, nil
 }
 
-func (c Command) selectTables(manifest *pb.Manifest) ([]verify.Table, error) {
+func (c Command) selectRelations(manifest *pb.Manifest) (tables []verify.Table, views []string, _ error) {
 	all, err := c.Job.Tables(manifest)
 	if err != nil {
-		return nil, err
-	} else if len(all) == 0 {
-		return nil, base.WithKind(base.Invalid, fmt.Errorf("job %q has no mirror that copies tables to a destination",
-			manifest.Job))
-	} else if len(c.Table) == 0 {
-		return all, nil
+		return nil, nil, err
 	}
-	hasName := func(t verify.Table, name string) bool {
-		return name == t.Table || name == t.Name() || name == t.Mirror+"."+t.Name()
+	isKnown := map[string]bool{}
+	isSelected := func(names ...string) (ok bool) {
+		for _, name := range names {
+			isKnown[name] = true
+			ok = ok || slices.Contains(c.Table, name)
+		}
+		return ok || len(c.Table) == 0
 	}
-	for _, name := range c.Table {
-		if !slices.ContainsFunc(all, func(t verify.Table) bool { return hasName(t, name) }) {
-			return nil, base.WithKind(base.Invalid, fmt.Errorf("--table %s: job %q mirrors no table of this name", name,
-				manifest.Job))
+	for _, t := range all {
+		if isSelected(t.Table, t.Name(), t.Mirror+"."+t.Name()) {
+			tables = append(tables, t)
 		}
 	}
-	return slices.DeleteFunc(all, func(t verify.Table) bool {
-		return !slices.ContainsFunc(c.Table, func(name string) bool { return hasName(t, name) })
-	}), nil
+	for _, r := range manifest.Results {
+		if !r.Sink && isSelected(r.Name, manifest.Job+"."+r.Name, "public."+r.Name) {
+			views = append(views, r.Name)
+		}
+	}
+	slices.Sort(views)
+	if len(isKnown) == 0 {
+		return nil, nil, base.WithKind(base.Invalid, fmt.Errorf("job %q has no materialized view, and no mirror that "+
+			"copies tables to a destination", manifest.Job))
+	}
+	for _, name := range c.Table {
+		if !isKnown[name] {
+			return nil, nil, base.WithKind(base.Invalid, fmt.Errorf("--table %s: job %q mirrors no table of this name, "+
+				"and has no such materialized view", name, manifest.Job))
+		}
+	}
+	return tables, views, nil
 }
 
 func (c Command) abridge(r verify.Result) verify.Result {
@@ -186,8 +207,13 @@ func (c Command) repair(ctx context.Context, all []Table, rate int) error {
 func (c Command) finish(ctx context.Context, report Report) (code int, _ error) {
 	var results []verify.Result
 	for _, t := range report.Tables {
-		r := t.latest()
-		results = append(results, r)
+		results = append(results, t.latest())
+	}
+	isCompared := func(r verify.Result) bool { return r.Verdict != verify.Skipped }
+	if len(results) == 0 && !slices.ContainsFunc(report.Views, isCompared) {
+		code = ExitUnknown
+	}
+	for _, r := range slices.Concat(results, report.Views) {
 		switch r.Verdict {
 		case verify.Different:
 			code = ExitDifferent
@@ -201,7 +227,9 @@ func (c Command) finish(ctx context.Context, report Report) (code int, _ error) 
 		c.Job.Log.Warn("the job's status will not show this verification", "error", err)
 	}
 	if !c.JSON {
-		printSummary(c.Out, report.Tables)
+		printCounts(c.Out, "view", report.Views)
+		printCounts(c.Out, "table", results)
+		printAdvice(c.Out, report.Tables)
 		return code, nil
 	}
 	encoder := json.NewEncoder(c.Out)

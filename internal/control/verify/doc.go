@@ -18,6 +18,12 @@
 // has no version that would reveal a write, so it must also have stayed the same at the source
 // in many samples. Nothing can be confirmed while the job is stopped.
 //
+// # Views
+//
+// A view is compared with the result of its query in the database, in a snapshot that has exactly
+// the transactions of one checkpoint. So its differences need no confirmation. The query is
+// untrusted: parser.Restate writes it anew, and the connector checks the names in it.
+//
 // # Invariants
 //
 //   - Memory does not depend on the size of a table.

@@ -156,10 +156,13 @@ func (j *Job) open(ctx context.Context, t Table) (*comparison, error) {
 	if column := t.Changes.SoftDeleteColumn; column != "" {
 		c.destination = liveRows{destination, column}
 	}
-	env := connectors.Env{Job: t.manifest.Job, Run: t.manifest.Run, Instance: t.manifest.Instance.GetId(), Log: j.Log,
-		Now: j.Store.Clock.Now}
-	c.source, err = source.OpenChecksums(ctx, env, described, c.table)
+	c.source, err = source.OpenChecksums(ctx, j.envOf(t.manifest), described, c.table)
 	return c, err
+}
+
+func (j *Job) envOf(manifest *pb.Manifest) connectors.Env {
+	return connectors.Env{Job: manifest.Job, Run: manifest.Run, Instance: manifest.Instance.GetId(), Log: j.Log,
+		Now: j.Store.Clock.Now}
 }
 
 // liveRows hides the rows that a destination only marks as deleted.

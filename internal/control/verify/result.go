@@ -14,19 +14,22 @@ const (
 	Equal     Verdict = "equal"
 	Different Verdict = "different"
 	// Unconfirmed means that rows differ, but the job could not be asked to catch up. They may be
-	// changes that it has yet to read.
+	// changes that it has yet to read. For a view, it may also mean that its query has several
+	// right results.
 	Unconfirmed Verdict = "unconfirmed"
 	// Skipped means that the destination is not meant to equal the table.
 	Skipped Verdict = "skipped"
 	Failed  Verdict = "failed"
 )
 
-// Result is the outcome of the verification of a table.
+// Result is the outcome of the verification of a table or a view. The source of a view is the
+// result of its query in the database, and the view itself is the destination.
 type Result struct {
-	Mirror  string    `json:"mirror"`
-	Table   string    `json:"table"` // with its schema
+	Mirror  string    `json:"mirror,omitempty"`
+	Table   string    `json:"table,omitempty"` // with its schema
+	View    string    `json:"view,omitempty"`
 	Verdict Verdict   `json:"verdict"`
-	Reason  string    `json:"reason,omitempty"` // unless it is Equal or Different
+	Reason  string    `json:"reason,omitempty"` // may be empty if it is Equal or Different
 	Began   time.Time `json:"began"`
 
 	Rows      int64 `json:"rows"`         // that the source has, up to where the comparison has ended

@@ -1,0 +1,367 @@
+package postgres
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/connectors/rowhash"
+)
+
+// To verify a view, the server must run its query as of the job's checkpoint. But it cannot take a
+// snapshot at a given LSN, and neither the application nor the job should have to wait. So we export
+// many snapshots while the job catches up. A temporary copy of the job's slot then lists the
+// transactions of that time, and we choose a snapshot that sees exactly those before the checkpoint.
+
+const (
+	maxSnapshots  = 2000 // of one attempt; the server keeps a small file for each
+	snapshotPause = 200 * time.Microsecond
+)
+
+// viewQuerier implements rowhash.Querier.
+type viewQuerier struct {
+	db       *pgx.Conn // exports the snapshots, and sees the current catalog
+	reader   *pgx.Conn // decodes the log, and then runs the query
+	slot     string    // of the job
+	sources  []Source
+	catalogs []*catalog
+	columns  [][]string // that the query may see, by table
+	oids     []int64
+	snapshot string // the name of the one that Align has found
+}
+
+// OpenQuerier implements rowhash.QuerySource.
+func (s Source) OpenQuerier(ctx context.Context, env connectors.Env, tables []rowhash.QueriedTable) (
+	rowhash.Querier, error) {
+	q := &viewQuerier{slot: s.inJob(env).slot(env.Job)}
+	for _, t := range tables {
+		own, ok := t.Source.(interface{ inJob(connectors.Env) Source })
+		if !ok {
+			return nil, fmt.Errorf("%w: it reads several databases", rowhash.ErrIncomparable)
+		}
+		source := own.inJob(env)
+		switch {
+		case source.URL != s.URL || source.slot(env.Job) != q.slot:
+			return nil, fmt.Errorf("%w: its tables have different urls or slots", rowhash.ErrIncomparable)
+		case source.ChangesOnly || source.InsertsOnly:
+			return nil, fmt.Errorf("%w: it reads only some changes of %s", rowhash.ErrIncomparable, source.Table)
+		}
+		q.sources = append(q.sources, source)
+	}
+	if err := q.open(ctx, tables); err != nil {
+		q.Close()
+		return nil, err
+	}
+	return q, nil
+}
+
+func (q *viewQuerier) open(ctx context.Context, tables []rowhash.QueriedTable) (err error) {
+	if q.db, err = q.sources[0].database().connect(ctx); err != nil {
+		return err
+	}
+	if q.reader, err = q.sources[0].database().connect(ctx); err != nil {
+		return err
+	}
+	if q.catalogs, err = readCatalogs(ctx, q.db, q.sources, nil); err != nil {
+		return err
+	}
+	for i, c := range q.catalogs {
+		if c == nil {
+			return fmt.Errorf("table %s is gone", q.sources[i].Table)
+		}
+		q.columns = append(q.columns, tables[i].Columns)
+		q.oids = append(q.oids, int64(c.OID))
+	}
+	return nil
+}
+
+// Close implements rowhash.Querier. The server rolls back, and drops the temporary slot.
+func (q *viewQuerier) Close() {
+	for _, db := range []*pgx.Conn{q.reader, q.db} {
+		if db != nil {
+			closeNow(db)
+		}
+	}
+}
+
+// TableSQL implements rowhash.Querier. It avoids a subquery if it can, because that has no primary
+// key for GROUP BY.
+func (q *viewQuerier) TableSQL(i int, names []string) string {
+	c := q.catalogs[i]
+	hasName := func(c sourceColumn, name string) bool { return c.Name == name }
+	if slices.Equal(names, q.columns[i]) && slices.EqualFunc(c.Columns, names, hasName) {
+		return c.table.sql()
+	}
+	var items []string
+	for k, column := range q.columns[i] {
+		if names[k] != "" && c.column(column) != nil { // A script may declare computed columns.
+			items = append(items, identifier(column)+" as "+identifier(names[k]))
+		}
+	}
+	return fmt.Sprintf("(select %s from %s)", strings.Join(items, ", "), c.table.sql())
+}
+
+// exportedSnapshot is a snapshot that lasts as long as the transaction of viewQuerier.db.
+type exportedSnapshot struct {
+	name    string
+	xmax    uint32 // no transaction from this one on had ended
+	running []uint32
+}
+
+func (s exportedSnapshot) sees(xid uint32) bool {
+	return int32(xid-s.xmax) < 0 && !slices.Contains(s.running, xid)
+}
+
+// loggedCommit is a transaction that has changed one of the tables.
+type loggedCommit struct {
+	XID uint32
+	LSN int64 // of its commit record
+}
+
+// Align implements rowhash.Querier.
+func (q *viewQuerier) Align(ctx context.Context, catchUp func(context.Context) (rowhash.Checkpoint, error)) (
+	found bool, err error) {
+	// Unlike a new slot, a copy waits for no transaction.
+	copied := slotName("sabot_verify_" + rand.Text())
+	if _, err := q.reader.Exec(ctx, "select pg_copy_logical_replication_slot($1, $2, true)", q.slot, copied); err != nil {
+		return false, fmt.Errorf("make a temporary copy of replication slot %s: %w", q.slot, err)
+	}
+	snapshots, checkpoint, err := q.exportDuring(ctx, catchUp)
+	if err != nil {
+		return false, err
+	}
+	// With synchronous_commit = off, a snapshot may see commits that cannot be decoded until the job flushes the log.
+	var isFlushed bool
+	err = q.reader.QueryRow(ctx, `select case when pg_is_in_recovery() then true
+		else pg_current_wal_flush_lsn() >= pg_current_wal_insert_lsn() end`).Scan(&isFlushed)
+	if err == nil && !isFlushed {
+		_, err = catchUp(ctx)
+	}
+	if err != nil {
+		return false, err
+	}
+	commits, err := q.readCommits(ctx, copied)
+	if err != nil {
+		return false, fmt.Errorf("list the recent transactions: %w", err)
+	}
+	at, err := q.commonLSN(checkpoint.Positions)
+	if err != nil || at == 0 {
+		return false, err
+	}
+	q.snapshot = snapshotAt(at, checkpoint.IsFresh, snapshots, commits)
+	return q.snapshot != "", nil
+}
+
+// exportDuring exports a snapshot before it calls catchUp, and more until that returns.
+func (q *viewQuerier) exportDuring(ctx context.Context, catchUp func(context.Context) (rowhash.Checkpoint, error)) (
+	all []exportedSnapshot, checkpoint rowhash.Checkpoint, err error) {
+	var last string
+	export := func() error {
+		var s exportedSnapshot
+		err := q.db.QueryRow(ctx, `select pg_export_snapshot(), s::text, pg_snapshot_xmax(s)::xid,
+			array(select pg_snapshot_xip(s)::xid) from pg_current_snapshot() s where s::text <> $1`,
+			last).Scan(&s.name, &last, &s.xmax, &s.running)
+		if errors.Is(err, pgx.ErrNoRows) {
+			return wall.Sleep(ctx, snapshotPause)
+		}
+		all = append(all, s)
+		return err
+	}
+	begin := "begin read only"
+	if q.db.PgConn().TxStatus() != 'I' {
+		begin = "rollback; " + begin
+	}
+	if _, err = q.db.Exec(ctx, begin); err == nil {
+		err = export()
+	}
+	if err != nil {
+		return nil, checkpoint, fmt.Errorf("export a snapshot: %w", err)
+	}
+	done := make(chan error, 1)
+	go func() {
+		var err error
+		checkpoint, err = catchUp(ctx)
+		done <- err
+	}()
+	for err == nil && len(done) == 0 && len(all) < maxSnapshots {
+		err = export()
+	}
+	err = cmp.Or(<-done, err)
+	return all, checkpoint, err
+}
+
+// readCommits reads a slot to the end of the log, and drops it. In the messages of pgoutput, the LSN
+// of the commit follows a B, and the OID of the table follows an I, U or D. Any truncation counts.
+func (q *viewQuerier) readCommits(ctx context.Context, slot string) ([]loggedCommit, error) {
+	var publications []string
+	for _, s := range q.sources {
+		publications = append(publications, s.publication())
+	}
+	slices.Sort(publications)
+	// Rows carries the error.
+	rows, _ := q.reader.Query(ctx, `
+		select xid, max(('x' || encode(substr(data, 2, 8), 'hex'))::bit(64)::int8) filter (where kind = 'B')
+		from pg_logical_slot_peek_binary_changes($1, null, null, 'proto_version', '1', 'publication_names', $2),
+			chr(get_byte(data, 0)) kind
+		group by xid having bool_or(kind = 'T' or kind in ('I', 'U', 'D') and substr(data, 2, 4) = any (array(
+			select oidsend(relid) from unnest($3::bigint[]::oid[]) t,
+				lateral (select t union select relid::oid from pg_partition_tree(t)) p(relid))))`,
+		slot, quoteList(slices.Compact(publications)), q.oids)
+	commits, err := pgx.CollectRows(rows, pgx.RowToStructByPos[loggedCommit])
+	if err == nil {
+		_, err = q.reader.Exec(ctx, dropSlot(slot))
+	}
+	return commits, err
+}
+
+// commonLSN returns the LSN as of which the job has all of the tables, or 0 if there is none.
+func (q *viewQuerier) commonLSN(positions []connectors.Position) (at lsn, _ error) {
+	for _, encoded := range positions {
+		p, err := decodePosition(encoded)
+		isWhole := p.hasAllRows() && p.Step == 0 && p.Until <= p.LSN && p.Table != nil
+		if err != nil || !isWhole || (at != 0 && at != p.LSN) {
+			return 0, err
+		}
+		at = p.LSN
+		i := slices.Index(q.oids, int64(p.Table.OID))
+		if i < 0 {
+			return 0, connectors.ErrReplan
+		}
+		for _, was := range p.Table.Columns { // After a rename, a name may stand for an excluded column.
+			if now := q.catalogs[i].column(was.Name); now != nil && now.Number != was.Number {
+				return 0, connectors.ErrReplan
+			}
+		}
+	}
+	return at, nil
+}
+
+// snapshotAt returns the name of a snapshot that sees exactly the commits before an LSN, or "". A fresh
+// checkpoint also has those of the first snapshot, although its LSN stays behind if they change no row.
+func snapshotAt(at lsn, isFresh bool, snapshots []exportedSnapshot, commits []loggedCommit) string {
+	if isFresh {
+		commits = slices.DeleteFunc(commits, func(c loggedCommit) bool { return snapshots[0].sees(c.XID) })
+	}
+	for _, s := range snapshots {
+		disagrees := func(c loggedCommit) bool { return s.sees(c.XID) != (lsn(c.LSN) < at) }
+		if !slices.ContainsFunc(commits, disagrees) {
+			return s.name
+		}
+	}
+	return ""
+}
+
+// Run implements rowhash.Querier.
+func (q *viewQuerier) Run(ctx context.Context, query rowhash.Query, visit func([][]byte) error) error {
+	settings := map[string]string{"timezone": cmp.Or(query.Zone, "UTC")}
+	if deadline, ok := ctx.Deadline(); ok { // The query must end even if this process is killed.
+		settings["statement_timeout"] = strconv.FormatInt(max(1, deadline.Sub(wall.Now()).Milliseconds()), 10)
+	}
+	var tables []string
+	for _, c := range q.catalogs {
+		tables = append(tables, c.table.sql())
+	}
+	_, err := q.reader.Exec(ctx, fmt.Sprintf("begin isolation level repeatable read, read only; "+
+		"set transaction snapshot %s; %s; lock table %s in access share mode", literal(q.snapshot),
+		setLocally(settings), strings.Join(tables, ", ")))
+	if err == nil {
+		_, err = q.db.Exec(ctx, "rollback")
+	}
+	if err == nil {
+		err = q.checkUnaltered(ctx)
+	}
+	if err == nil {
+		err = q.admit(ctx, query)
+	}
+	if err != nil {
+		return err
+	}
+	// The extended protocol takes only one statement.
+	result := q.reader.PgConn().ExecParams(ctx, query.SQL, nil, nil, nil, nil)
+	for result.NextRow() {
+		if err := visit(result.Values()); err != nil {
+			return err // Closing the result would read all of it.
+		}
+	}
+	if _, err = result.Close(); err != nil {
+		return fmt.Errorf("PostgreSQL cannot run its query: %w", err)
+	}
+	return nil
+}
+
+// checkUnaltered fails if a table has changed between TableSQL and its lock. No snapshot keeps the
+// rows of a table that is truncated or rewritten.
+func (q *viewQuerier) checkUnaltered(ctx context.Context) error {
+	catalogs, err := readCatalogs(ctx, q.db, q.sources, nil)
+	isSame := func(a, b sourceColumn) bool { return a.Name == b.Name && a.Number == b.Number }
+	for i, now := range catalogs {
+		was := q.catalogs[i]
+		if now == nil || now.OID != was.OID || now.File != was.File || !slices.Equal(now.Partitions, was.Partitions) ||
+			!slices.EqualFunc(now.Columns, was.Columns, isSame) {
+			return connectors.ErrReplan
+		}
+	}
+	return err
+}
+
+// unsafeNameQuery describes the first name in a query that may do more than compute a value. Its
+// parameters are the lists of a rowhash.Query. A read-only transaction would not stop pg_read_file,
+// pg_terminate_backend or query_to_xml. The listed functions merely depend on settings.
+const unsafeNameQuery = `
+select format('the function %I', proname) from pg_proc where pronamespace = 'pg_catalog'::regnamespace
+	and (proname = any ($1::text[]) or proname = any ($2::text[]) and 1 between pronargs - pronargdefaults and pronargs)
+	and not (oid < ` + firstUserOID + ` and (` + onlyComputes + ` or provolatile = 's' and (proname ~ '^jsonb?_|to_jsonb?$'
+		or proname in ('age', 'array_to_string', 'convert', 'convert_from', 'convert_to', 'current_setting',
+			'enum_first', 'enum_last', 'enum_range', 'format', 'length', 'make_timestamptz', 'money', 'numeric',
+			'pg_typeof', 'quote_literal', 'quote_nullable', 'timetz', 'to_char', 'to_date', 'to_number', 'to_timestamp'))
+		or proname = 'timezone'))
+union all
+select 'the type ' || name from unnest($3::text[]) name
+	where not exists (select from pg_type where oid = to_regtype(name) and typtype = 'e')
+limit 1`
+
+// foreignCastQuery is like foreignCodeQuery for the explicit casts of the tables' types and rows, which
+// only the query of a view can call.
+const foreignCastQuery = reachedObjects + `
+select 0, pg_describe_object(k.tableoid, k.oid, 0), pg_get_userbyid(proowner)::text
+from pg_cast k join pg_proc f on f.oid = castfunc
+where k.oid >= ` + firstUserOID + ` and not pg_has_role(proowner, current_user, 'member')
+	and array[castsource, casttarget] && array(select unnest(array[y.oid, typarray]) from pg_type y
+		where y.oid >= ` + firstUserOID + `
+			and (y.oid in (select oid from types) or typrelid in (select oid from relations)))`
+
+// admit refuses a query that would give its author, or an owner in the database, the privileges of the
+// job's user. Like a sink, it cannot shut rivals out.
+func (q *viewQuerier) admit(ctx context.Context, query rowhash.Query) error {
+	var name string
+	err := q.db.QueryRow(ctx, unsafeNameQuery, query.Calls, query.Fields, query.Types).Scan(&name)
+	if err == nil {
+		return fmt.Errorf("its query uses %s, which may do more in PostgreSQL than compute a value", name)
+	} else if !errors.Is(err, pgx.ErrNoRows) {
+		return fmt.Errorf("look up the functions of its query: %w", err)
+	}
+	trust := slices.Clone(q.sources[0].Trust)
+	for _, s := range q.sources {
+		trust = slices.DeleteFunc(trust, func(role string) bool { return !slices.Contains(s.Trust, role) })
+	}
+	use := tableUse{oids: q.oids, compared: slices.Concat(q.columns...), types: query.Types}
+	// Rows carries the error.
+	rows, _ := q.db.Query(ctx, foreignCastQuery, use.tables, use.writes, use.compared, use.types, use.oids)
+	casts, err := pgx.CollectRows(rows, pgx.RowToStructByPos[foreignCode])
+	if err != nil {
+		return fmt.Errorf("look for the casts of other roles: %w", err)
+	}
+	if found := (risks{code: casts}).without(trust); len(found.code) > 0 {
+		return invalid("%s", found.code[0].problem())
+	}
+	return refuseForeignCode(ctx, q.db, use, trust)
+}

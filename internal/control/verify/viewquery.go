@@ -1,0 +1,306 @@
+package verify
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/sabot-stream/sabot/connectors/rowhash"
+	"github.com/sabot-stream/sabot/internal/parser"
+	"github.com/sabot-stream/sabot/internal/plan"
+	"github.com/sabot-stream/sabot/internal/plan/mirror"
+	"github.com/sabot-stream/sabot/internal/plan/outline"
+)
+
+// viewQuery is the definition of a view, down to its tables. It resolves no names, but follows the
+// bindings that the job has stored.
+type viewQuery struct {
+	plan, outline *plan.Plan
+	root          *plan.Relation
+	node          *plan.Node
+
+	relations map[plan.Target]*relation
+	views     []*relation // each follows those that it reads, so the root is last
+	tables    []rowhash.QueriedTable
+	// doubt says why the view may differ from the database's result although both are right. It may be empty.
+	doubt string
+}
+
+// relation is a table or a view of a viewQuery.
+type relation struct {
+	name   string
+	index  int              // into viewQuery.tables or views
+	listed plan.MirrorTable // has the current and former names of its columns, if the database defines it
+
+	query   *parser.Query // nil for a table
+	text    string
+	columns []string // that its statement lists
+	clock   time.Duration
+	edition plan.Edition
+	bound   map[plan.NameList]plan.Target
+}
+
+func incomparable(format string, args ...any) error {
+	return fmt.Errorf("%w: %s", rowhash.ErrIncomparable, fmt.Sprintf(format, args...))
+}
+
+func newViewQuery(p, outline *plan.Plan, name string) (_ *viewQuery, err error) {
+	root := p.Relation(plan.MaterializedRelation.ID(name))
+	if root == nil || len(root.Nodes) == 0 {
+		return nil, incomparable("it is not written in SQL")
+	}
+	q := &viewQuery{plan: p, outline: outline, root: root, node: p.Node(root.Nodes[0])}
+	q.relations = map[plan.Target]*relation{}
+	readsTable := false
+	p.WalkUpstream(q.node, func(n *plan.Node) bool {
+		switch {
+		case n.TTL > 0:
+			err = incomparable("it forgets rows after its state_ttl")
+		case n.Kind == plan.KindDuring:
+			q.doubt = "it depends on the clock, which may have advanced since its checkpoint"
+		case n.Source == nil || n.Source.Constant:
+		case n.Source.Capture == nil || n.Source.History != "":
+			err = incomparable("it reads %s, which is not a captured table", n.TableName())
+		default:
+			readsTable = true
+		}
+		return true
+	})
+	if err == nil && readsTable {
+		err = q.add(plan.Target{Name: name}, 0)
+	}
+	if err == nil && len(q.tables) == 0 {
+		err = incomparable("it reads no table")
+	}
+	return q, err
+}
+
+// add adds a relation after all that it reads. A plain view has the clock of its first reader.
+func (q *viewQuery) add(target plan.Target, clock time.Duration) error {
+	if q.relations[target] != nil {
+		return nil
+	}
+	r := &relation{name: target.Name, clock: clock, edition: plan.CurrentNames}
+	q.relations[target] = r
+	var err error
+	switch {
+	case target.Job != "":
+		err = incomparable("it reads a view of job %s", target.Job)
+	case target.Mirror != "":
+		err = q.describeMirrored(r, target)
+	default:
+		err = q.describeOwn(r)
+	}
+	if err != nil || r.query == nil {
+		return err
+	}
+	q.doubt = cmp.Or(q.doubt, whyAmbiguous(r.query))
+	for _, ref := range parser.TablesOf(r.query) {
+		spelling, last := parser.Spelling(ref.Name), ref.Name[len(ref.Name)-1].Normalized()
+		if target.Mirror != "" { // The database writes each name with its schema.
+			r.bound[spelling] = plan.Target{Mirror: target.Mirror, Schema: ref.Name[0].Normalized(), Name: last}
+		} else if _, ok := r.bound[spelling]; !ok { // A script has no bindings for its own relations.
+			r.bound[spelling] = plan.Target{Name: last}
+		}
+		if err := q.add(r.bound[spelling], r.clock); err != nil {
+			return err
+		}
+	}
+	r.index = len(q.views)
+	q.views = append(q.views, r)
+	return nil
+}
+
+func (q *viewQuery) describeMirrored(r *relation, target plan.Target) error {
+	listing := q.plan.MirrorOf(target.Mirror)
+	if d, ok := listing.View(target.Schema, target.Name); ok {
+		r.listed, r.columns, r.bound = d.AsTable(), d.Columns, map[plan.NameList]plan.Target{}
+		return r.parse(d.SQL)
+	}
+	t, ok := listing.Table(target.Schema, target.Name)
+	if !ok || t.Suspect != nil {
+		return fmt.Errorf("the job cannot read %s.%s", target.Schema, target.Name)
+	}
+	r.listed = t
+	for i, typ := range t.Types {
+		q.noteType(t.Columns[i], typ)
+	}
+	// Job.Tables has checked that the outline has the mirror.
+	return q.addTable(r, q.outline.Node(target.Mirror).Impl.(*mirror.Mirror).SourceOf(t, plan.MirrorQuery))
+}
+
+// noteType doubts the result if a query so far names a column whose operators are not in pg_catalog.
+func (q *viewQuery) noteType(column, typ string) {
+	if !strings.Contains(typ, "citext") {
+		return
+	}
+	for _, r := range q.relations {
+		if strings.Contains(r.text, column) {
+			q.doubt = "the database has compared the citext column " + column + " as text"
+		}
+	}
+}
+
+func (q *viewQuery) describeOwn(r *relation) error {
+	stored := q.plan.Relation(plan.MaterializedRelation.ID(r.name))
+	if stored != nil {
+		r.clock = stored.Clock
+		q.noteZone(r, stored.Zone)
+	}
+	for _, s := range q.plan.Script {
+		if s.IsFromClient() && s.Client.View == r.name && s.Query != "" {
+			r.edition, r.bound = s.Client.Edition, q.plan.TargetsOf(s.Client)
+			return r.parse(s.Text)
+		}
+	}
+	view := cmp.Or(stored, q.plan.Relation(plan.PlainViewRelation.ID(r.name)))
+	if view == nil {
+		return q.describeDeclared(r)
+	}
+	if strings.Contains(view.SQL, "${") {
+		return fmt.Errorf("the view %s has a ${NAME}, whose value must not reach the database's log", r.name)
+	}
+	r.bound = q.plan.Bound.Targets()
+	return r.parse(view.SQL)
+}
+
+func (q *viewQuery) noteZone(r *relation, zone string) {
+	if cmp.Or(zone, "UTC") != cmp.Or(q.root.Zone, "UTC") {
+		q.doubt = "it reads the view " + r.name + ", which has another time zone"
+	}
+}
+
+// describeDeclared describes a table of the script.
+func (q *viewQuery) describeDeclared(r *relation) error {
+	table := cmp.Or(q.plan.Relation(plan.TableRelation.ID(r.name)), &plan.Relation{})
+	for _, c := range table.Columns {
+		r.listed.Columns = append(r.listed.Columns, c.Name)
+		q.noteType(c.Name, c.Type)
+	}
+	for _, name := range table.Nodes {
+		if n := q.plan.Node(name); n != nil && n.Source != nil {
+			connector, err := outline.ConnectorOf(q.outline.Nodes, q.plan, n)
+			if err != nil {
+				return fmt.Errorf("table %s: %w", r.name, err)
+			}
+			return q.addTable(r, connector)
+		}
+	}
+	return incomparable("it names %s, which the job does not capture", r.name)
+}
+
+func (q *viewQuery) addTable(r *relation, connector any) error {
+	source, ok := connector.(rowhash.QuerySource)
+	if !ok {
+		return incomparable("it reads %s, which is not in PostgreSQL", r.name)
+	}
+	r.index = len(q.tables)
+	q.tables = append(q.tables, rowhash.QueriedTable{Source: source, Columns: r.listed.Columns})
+	return nil
+}
+
+// parse takes a query, or the statement of a view.
+func (r *relation) parse(text string) error {
+	r.text = text
+	statements, err := parser.ParseScript(text)
+	for _, s := range statements {
+		switch tree := s.(type) {
+		case *parser.Query:
+			r.query = tree
+		case *parser.CreateView:
+			r.query = tree.Query
+			for _, column := range tree.Columns {
+				r.columns = append(r.columns, column.Normalized())
+			}
+		}
+	}
+	if r.query == nil {
+		return fmt.Errorf("the view %s: %w", r.name, cmp.Or(err, errors.New("the job has not stored its query")))
+	}
+	return nil
+}
+
+// restate returns the query for the database, as of a time. Each view becomes a WITH query, so the result
+// depends on nothing that the job has computed.
+func (q *viewQuery) restate(db rowhash.Querier, now time.Time) (rowhash.Query, error) {
+	out := rowhash.Query{Zone: q.root.Zone}
+	var definitions, columns []string
+	for _, r := range q.views {
+		at := now.Add(-time.Duration(now.UnixNano()) % max(1, r.clock))
+		restated, err := parser.Restate(r.text, r.query, at, func(name []parser.Ident) string {
+			return q.relations[r.bound[parser.Spelling(name)]].sql(db, r.edition)
+		})
+		if err != nil {
+			return out, fmt.Errorf("in the view %s: %w", r.name, err)
+		}
+		name := r.alias()
+		if r.columns != nil {
+			name += " (" + quoteAll(r.columns) + ")"
+		}
+		definitions = append(definitions, fmt.Sprintf("%s as (%s)", name, restated.SQL))
+		out.Calls = append(out.Calls, restated.Calls...)
+		out.Fields = append(out.Fields, restated.Fields...)
+		out.Types = append(out.Types, restated.Types...)
+	}
+	for _, c := range q.root.Columns { // In the database, a * also has the columns that are newer than the view.
+		columns = append(columns, c.Name)
+	}
+	out.SQL = fmt.Sprintf("with %s select %s from %s", strings.Join(definitions, ", "), quoteAll(columns),
+		q.views[len(q.views)-1].alias())
+	return out, nil
+}
+
+func (r *relation) alias() string { return fmt.Sprintf(`"sabot %d"`, r.index) }
+
+// sql returns an item of FROM whose columns have the names of an edition.
+func (r *relation) sql(db rowhash.Querier, e plan.Edition) string {
+	names := r.listed.ColumnsIn(e, r.listed.Columns)
+	if r.query == nil {
+		return db.TableSQL(r.index, names)
+	}
+	if slices.Equal(names, r.listed.Columns) {
+		return r.alias()
+	}
+	for i := range names {
+		names[i] = cmp.Or(names[i], r.listed.Columns[i])
+	}
+	return fmt.Sprintf("(select * from %s v (%s))", r.alias(), quoteAll(names))
+}
+
+func quoteAll(names []string) string {
+	quoted := make([]string, len(names))
+	for i, name := range names {
+		quoted[i] = parser.QuoteName(name)
+	}
+	return strings.Join(quoted, ", ")
+}
+
+// whyAmbiguous names a part of a query that may have several right results, or returns "".
+func whyAmbiguous(q *parser.Query) (why string) {
+	const ties = " may choose among rows that tie in its order"
+	_ = parser.Walk(q, func(node parser.Statement, _ int) error { // The visitor never fails.
+		switch n := node.(type) {
+		case *parser.Query:
+			if (n.Limit != nil && !n.WithTies) || n.Offset != nil {
+				why = "LIMIT" + ties
+			}
+		case *parser.Select:
+			if n.DistinctOn != nil {
+				why = "DISTINCT ON" + ties
+			}
+		case *parser.Call:
+			switch n.Name {
+			case "row_number", "ntile", "lag", "lead", "first_value", "last_value", "nth_value", "any_value":
+				why = n.Name + ties
+			}
+			if strings.HasSuffix(n.Name, "_agg") && n.OrderBy == nil {
+				why = n.Name + " has no ORDER BY"
+			}
+		}
+		return nil
+	})
+	return why
+}

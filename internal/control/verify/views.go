@@ -1,0 +1,175 @@
+package verify
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/connectors/rowhash"
+	"github.com/sabot-stream/sabot/internal/control/fresh"
+	"github.com/sabot-stream/sabot/view"
+)
+
+// maxAlignments bounds the attempts to find a checkpoint and a snapshot with the same transactions.
+const maxAlignments = 50
+
+// VerifyView compares a materialized view with the result of its query in the database that it reads.
+// The job's Patience bounds the whole comparison.
+func (j *Job) VerifyView(ctx context.Context, commits *view.Cache, name string) Result {
+	patience := cmp.Or(j.Patience, DefaultPatience)
+	ctx, cancel := context.WithTimeoutCause(ctx, patience,
+		fmt.Errorf("the comparison has exceeded its timeout of %s", patience))
+	defer cancel()
+	c := viewComparison{Job: j, commits: commits, result: Result{View: name, Began: j.Store.Clock.Now()}}
+	err := c.run(ctx)
+	r := c.result
+	switch {
+	case errors.Is(err, rowhash.ErrIncomparable):
+		r.Verdict, r.Reason = Skipped, explain(err)
+	case err != nil:
+		r.Verdict, r.Reason = Failed, explain(cmp.Or(context.Cause(ctx), err))
+	case r.Differing == 0:
+		r.Verdict = Equal
+	case c.query.doubt != "":
+		r.Verdict, r.Reason = Unconfirmed, c.query.doubt
+	default:
+		r.Verdict, r.Reason = Different, strings.Join(c.rows.Omitted.Warnings("the view"), "; ")
+	}
+	return r
+}
+
+// viewComparison is one call of VerifyView.
+type viewComparison struct {
+	*Job
+	commits *view.Cache
+	result  Result
+	query   *viewQuery
+	rows    *view.Materialized // as of the database's snapshot
+	at      time.Time          // when the job was asked for them
+}
+
+// viewCommit is a checkpoint at which a view serves.
+type viewCommit struct {
+	*view.View
+	rows    *view.Materialized
+	stopped error // why the job could not be asked to catch up, or nil
+}
+
+func (c *viewComparison) run(ctx context.Context) error {
+	first, err := c.synced(ctx) // The job may have a migration to follow.
+	if err != nil {
+		return err
+	}
+	manifest := first.Manifest()
+	p, err := checkpoint.PlanOf(manifest)
+	if err != nil {
+		return err
+	}
+	if c.query, err = newViewQuery(p, c.Outline, c.result.View); err != nil {
+		return err
+	}
+	tables := c.query.tables
+	db, err := tables[0].Source.OpenQuerier(ctx, c.envOf(manifest), tables)
+	if err != nil {
+		return err
+	}
+	defer db.Close()
+	if err := c.align(ctx, db, first.rows); err != nil {
+		return err
+	}
+	query, err := c.query.restate(db, c.at)
+	if err != nil {
+		return err
+	}
+	diff, err := newRowDiff(c.rows, query.Zone)
+	if err != nil {
+		return err
+	}
+	defer diff.close()
+	// The view comes first, because the job keeps a checkpoint only for a while.
+	if err := diff.addView(ctx); err != nil {
+		return err
+	}
+	if err := db.Run(ctx, query, diff.addExpected); err != nil {
+		return err
+	}
+	return diff.report(ctx, &c.result)
+}
+
+func (c *viewComparison) newest(ctx context.Context) (commit viewCommit, err error) {
+	if commit.View, err = c.commits.Newest(ctx, c.Store.Paths.Job()); err != nil {
+		return commit, err
+	}
+	switch commit.rows, err = commit.Find(c.result.View); {
+	case err != nil:
+	case commit.rows.Failure != "":
+		err = errors.New("it is set aside: " + commit.rows.Failure)
+	case commit.rows.Building != "":
+		err = fmt.Errorf("it is being built (%s)", commit.rows.Building)
+	}
+	return commit, err
+}
+
+// synced is like newest, but first lets the job catch up if it is running.
+func (c *viewComparison) synced(ctx context.Context) (viewCommit, error) {
+	stopped := c.Sync(ctx, false)
+	if stopped != nil && !errors.Is(stopped, fresh.ErrUnreachable) {
+		return viewCommit{}, stopped
+	}
+	commit, err := c.newest(ctx)
+	commit.stopped = stopped
+	return commit, err
+}
+
+// align sets c.rows, and gives db the matching snapshot. The view must still have the planned definition.
+func (c *viewComparison) align(ctx context.Context, db rowhash.Querier, planned *view.Materialized) error {
+	for range maxAlignments {
+		var commit viewCommit
+		c.at = c.Store.Clock.Now()
+		found, err := db.Align(ctx, func(ctx context.Context) (rowhash.Checkpoint, error) {
+			next, err := c.synced(ctx)
+			if err != nil {
+				return rowhash.Checkpoint{}, err
+			}
+			commit = cmp.Or(commit, next)
+			return c.checkpointOf(next), nil
+		})
+		switch {
+		case err != nil:
+			return err
+		case commit.rows.ID != planned.ID || commit.rows.Query != planned.Query:
+			return errors.New("it has been replaced during the comparison")
+		case found:
+			c.rows = commit.rows
+			if commit.stopped != nil { // Nothing has flushed the log, or checked for DDL.
+				c.query.doubt = explain(commit.stopped)
+			}
+			return nil
+		case commit.stopped != nil:
+			return fmt.Errorf("its tables have changed since the last checkpoint, and %w", commit.stopped)
+		}
+	}
+	return fmt.Errorf("none of %d checkpoints has matched a snapshot of the database, because too many transactions "+
+		"commit at once: verify the view at a quieter time", maxAlignments)
+}
+
+func (c *viewComparison) checkpointOf(commit viewCommit) rowhash.Checkpoint {
+	at, manifest := rowhash.Checkpoint{IsFresh: commit.stopped == nil}, commit.Manifest()
+	if manifest.Transaction != nil { // Readers get the rows of an earlier checkpoint.
+		return at
+	}
+	for _, source := range c.query.plan.SourcesOf(c.query.node) {
+		if source.Source.Constant {
+			continue
+		}
+		for _, split := range checkpoint.SourceOf(manifest, source.Name).GetSplits() {
+			at.Positions = append(at.Positions, connectors.Position(split.Position))
+		}
+	}
+	return at
+}
