@@ -20,8 +20,8 @@ import (
 
 var dbtReads = flag.Int("dbt-reads", 100, "number of fresh reads by each client of TestFreshReadsOfDbtModelsOnLambda")
 
-// dbtProject is a pair of projects with the same models. One has Sabot's macros, and the other builds the models
-// in Postgres, as views in the schema expected.
+// dbtProject is a pair of projects with the same models and Sabot's macros. The second builds the models in
+// Postgres, in the schema expected.
 type dbtProject struct {
 	*servedShop
 	ours, theirs string
@@ -29,7 +29,8 @@ type dbtProject struct {
 
 func newDbtProject(s *servedShop) *dbtProject {
 	p := &dbtProject{s, s.TempDir(), s.TempDir()}
-	p.write("dbt_project.yml", "{name: shop, profile: shop, flags: {send_anonymous_usage_stats: false}}")
+	p.write("dbt_project.yml", `{name: shop, profile: shop, flags: {send_anonymous_usage_stats: false},
+  models: {+materialized: table}}`)
 	p.write("models/sources.yml", `sources: [{name: db, schema: public,
   tables: [{name: orders}, {name: customers}, {name: counters}]}]`)
 	for dir, target := range map[string][2]string{p.ours: {s.url, "shop"}, p.theirs: {s.db.URL, "expected"}} {
@@ -41,9 +42,9 @@ func newDbtProject(s *servedShop) *dbtProject {
 		p.writeIn(dir, "profiles.yml", fmt.Sprintf(`shop: {target: dev, outputs: {dev: {type: postgres, host: %s, port: %s,
   user: %s, password: '%s', dbname: %s, schema: %s, threads: 8}}}`,
 			u.Hostname(), u.Port(), u.User.Username(), password, u.Path[1:], target[1]))
-	}
-	if out, err := exec.Command(filepath.Join(bin, "sabot"), "init", "--dbt", p.ours).CombinedOutput(); err != nil {
-		s.Fatalf("%v: %s", err, out)
+		if out, err := exec.Command(filepath.Join(bin, "sabot"), "init", "--dbt", dir).CombinedOutput(); err != nil {
+			s.Fatalf("%v: %s", err, out)
+		}
 	}
 	return p
 }
@@ -133,6 +134,7 @@ func TestDbt(t *testing.T) {
 		}
 	}
 	expect("select obj_description('shop.spending'::regclass)", `"Each customer's total"`)
+	expect("select col_description('shop.spending'::regclass, 1)", `"An id"`)
 
 	requests := filepath.Join(bucket, "_requests", "shop")
 	before, err := os.ReadFile(requests)
@@ -155,15 +157,58 @@ func TestDbt(t *testing.T) {
 	if out, _ := p.try(p.ours, "run", "--select", "ids"); !strings.Contains(out, "data type mismatch") {
 		t.Errorf("for a broken contract, dbt prints %s", out)
 	}
-	p.writeIn(p.ours, "seeds/rates.csv", "id\n1\n")
-	if out, _ := p.try(p.ours, "seed"); !strings.Contains(out, "Load the seed rates into the database") {
-		t.Errorf("dbt seed prints %s", out)
-	}
 	if err := os.Remove(filepath.Join(p.ours, "macros/sabot.sql")); err != nil {
 		t.Fatal(err)
 	}
 	if out, _ := p.try(p.ours, "run", "--select", "spending"); !strings.Contains(out, "sabot init --dbt") {
 		t.Errorf("without the macros, dbt prints %s", out)
+	}
+}
+
+func TestDbtBuildFailsWherePostgresDoes(t *testing.T) {
+	tier.Full(t)
+	p := newDbtProject(newServedShop(t, func(s *servedShop, job string) {
+		s.db.Exec("create schema shop", "create table shop.keyless as select 7 as n")
+		s.supervise("run", job, "--bucket", s.serve())
+	}))
+	p.write("seeds/rates.csv", "id,rate,name,day,ok\n1.0,0.5,it's,2026-01-02,true\n2,,,,false\n")
+	p.write("seeds/empty.csv", "id\n")
+	p.write("seeds/keyless.csv", "n\n1\n")
+	p.write("models/staged.sql", "{{ config(materialized='view', schema='staging') }} table {{ ref('rates') }}")
+	p.write("models/hooked.sql", `{{ config(post_hook=['analyze {{ this }}', 'create index on {{ this }} (id)',
+		'grant select on {{ this }} to public', 'select count(*) from {{ this }}']) }} table {{ ref('staged') }}`)
+	constraints := map[string]string{
+		"key":     "{type: primary_key}",
+		"present": "{type: not_null}",
+		"small":   "{type: check, expression: n < 3}",
+		"known":   `{type: foreign_key, to: "source('db', 'counters')", to_columns: [id]}`,
+	}
+	writeModels := func(values string) {
+		for name, constraint := range constraints {
+			p.write("models/"+name+".sql", "select 1.26 as x, n from (values "+values+") t(n)")
+			p.write("models/"+name+".yml", fmt.Sprintf(`models: [{name: %s, config: {contract: {enforced: true}},
+  columns: [{name: n, data_type: int, constraints: [%s]}, {name: x, data_type: "numeric(3, 1)"}]}]`, name, constraint))
+		}
+		p.write("models/ratio.sql", "select 1 / (n - 9) as n from (values "+values+") t(n)")
+	}
+	// This server cannot read the database itself.
+	_, err := p.connect().conn.Exec(t.Context(), "create materialized view shop.captured as table counters")
+	if err != nil {
+		t.Fatal(err)
+	}
+	writeModels("(1), (2)")
+	p.run(p.ours, "build")
+	p.run(p.theirs, "build")
+	p.connect().equalsPostgres("expected", []string{"rates", "empty", "keyless", "hooked", "key"})
+
+	writeModels("(9), (9), (null)")
+	for _, dir := range []string{p.theirs, p.ours} {
+		out, _ := p.try(dir, "build")
+		for _, want := range []string{"ERROR=5", "duplicate", "not-null", "check constraint", "foreign key", "by zero"} {
+			if !strings.Contains(out, want) {
+				t.Fatalf("the output lacks %q: %s", want, out)
+			}
+		}
 	}
 }
 

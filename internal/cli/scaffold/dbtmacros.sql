@@ -1,80 +1,242 @@
 {#
   Written by sabot init --dbt, for the adapter dbt-postgres.
 
-  Each model becomes a materialized view that a Sabot job keeps up to date. The database of the profile is the name
-  of that job. dbt's own materializations create a second relation and rename it, which would build every model
-  again at each run.
+  If the target is a Sabot job, each model is replaced in place, and the job keeps it up to date. dbt's own
+  materializations create a second relation and rename it, which would build every model again at each run.
+  Any other target gets dbt's own.
 #}
 
-{% materialization view, adapter='postgres' %}{{ return(sabot_materialize()) }}{% endmaterialization %}
-{% materialization table, adapter='postgres' %}{{ return(sabot_materialize()) }}{% endmaterialization %}
-{% materialization incremental, adapter='postgres' %}{{ return(sabot_materialize()) }}{% endmaterialization %}
-{% materialization materialized_view, adapter='postgres' %}{{ return(sabot_materialize()) }}{% endmaterialization %}
+{% materialization view, adapter='postgres' %}
+  {{ return(sabot_model('view') if is_sabot() else dbt.materialization_view_default()) }}
+{% endmaterialization %}
+
+{% materialization table, adapter='postgres' %}
+  {{ return(sabot_model() if is_sabot() else dbt.materialization_table_default()) }}
+{% endmaterialization %}
+
+{% materialization incremental, adapter='postgres' %}
+  {{ return(sabot_model() if is_sabot() else dbt.materialization_incremental_default()) }}
+{% endmaterialization %}
+
+{% materialization materialized_view, adapter='postgres' %}
+  {{ return(sabot_model() if is_sabot() else dbt.materialization_materialized_view_default()) }}
+{% endmaterialization %}
 
 {% materialization seed, adapter='postgres' %}
-  {{ exceptions.raise_compiler_error("A Sabot job has no tables of its own. Load the seed " ~ this.identifier
-    ~ " into the database that the job mirrors, or write it as a model that selects from VALUES.") }}
+  {{ return(sabot_seed() if is_sabot() else dbt.materialization_seed_default()) }}
 {% endmaterialization %}
 
 {% materialization snapshot, adapter='postgres' %}
-  {{ exceptions.raise_compiler_error("A Sabot job has no tables of its own. In place of the snapshot "
-    ~ this.identifier ~ ", declare its table with a history in the job's script.") }}
+  {% if is_sabot() %}
+    {{ exceptions.raise_compiler_error("A Sabot job has no tables of its own. Run the snapshot " ~ this.identifier
+      ~ " against the database, and add --exclude resource_type:snapshot here.") }}
+  {% endif %}
+  {{ return(dbt.materialization_snapshot_default()) }}
 {% endmaterialization %}
 
-{% macro sabot_materialize() %}
-  {% set relation = this.incorporate(type='materialized_view') %}
-  {% if config.get('contract').enforced %}
-    {% do get_assert_columns_equivalent(sql) %}
+{% macro is_sabot() %}
+  {{ return(execute and target.type == 'postgres' and 'Sabot' in run_query('select version()')[0][0]) }}
+{% endmacro %}
+
+{# The mirrored database may have a table of the model's name, from another target. #}
+{% macro is_incremental() %}
+  {{ return(dbt.is_incremental() and not is_sabot()) }}
+{% endmacro %}
+
+{# A hook may take a seed or a model for a table. The temporary table of a unit test has no schema. #}
+{% macro postgres__drop_table(relation) %}
+  {{ return(drop_materialized_view(relation) if relation.schema and is_sabot() else dbt.postgres__drop_table(relation)) }}
+{% endmacro %}
+
+{% macro sabot_model(type='materialized_view') %}
+  {% if not config.get('contract').enforced %}
+    {{ return(sabot_build(type, sql)) }}
   {% endif %}
+  {% do get_assert_columns_equivalent(sql) %}
+  {% if config.get('materialized') not in ('table', 'incremental') %}
+    {{ return(sabot_build(type, sql)) }}
+  {% endif %}
+
+  {# A table would have the order, the types and the constraints of the contract. A cast would cut long strings. #}
+  {% set values, constraints = [], model.constraints | list %}
+  {% for column in model.columns.values() %}
+    {% set name = adapter.quote(column.name) if column.quote else column.name %}
+    {% do values.append(name if 'char' in column.data_type | lower else name ~ '::' ~ column.data_type) %}
+    {% for constraint in column.constraints %}
+      {% do constraints.append(dict(constraint, columns=[name])) %}
+    {% endfor %}
+  {% endfor %}
+  {{ return(sabot_build(type, 'select ' ~ values | join(', ') ~ ' from (\n' ~ sql ~ '\n) model', constraints)) }}
+{% endmacro %}
+
+{# A seed is a view over VALUES, unless the job can follow a table of that name in its database. #}
+{% macro sabot_seed() %}
+  {% set file = load_agate_table() %}
+  {% do store_result('agate_table', response='OK', agate_table=file) %}
+  {% set names, casts, rows = [], [], [] %}
+  {% for column in file.column_names %}
+    {% do names.append(adapter.quote_seed_column(column, config.get('quote_columns'))) %}
+    {% set type = config.get('column_types', {}).get(column) or adapter.convert_type(file, loop.index0) %}
+    {% do casts.append(names[-1] ~ '::' ~ type) %}
+  {% endfor %}
+  {% for row in file.rows or [[none] * names | length] %}
+    {% set values = [] %}
+    {% for value in row %}
+      {% set text = value | int if value is number and value is not boolean and value == value | int else value %}
+      {% do values.append('null' if value is none else "'" ~ text | replace("'", "''") ~ "'") %}
+    {% endfor %}
+    {% do rows.append('(' ~ values | join(',') ~ ')') %}
+  {% endfor %}
+  {% set query = 'select ' ~ casts | join(', ') ~ ' from (values\n' ~ rows | join(',\n') ~ '\n) seed ('
+    ~ names | join(', ') ~ ')' ~ ('' if file.rows else ' where false') %}
+  {% set fits = query.encode() | length < 255 * 1024 %}
+
+  {% set existing = load_cached_relation(this) %}
+  {% if existing and existing.is_table and run_query("select 1 from pg_class where relreplident <> 'n' and oid = "
+      ~ sabot_literal(this.include(database=false)) ~ '::regclass') %}
+    {# The mirror may exclude some columns. #}
+    {% set visible, compared = adapter.get_columns_in_relation(this) | map(attribute='quoted') | list, ['1'] %}
+    {% for name in names if name in visible or adapter.quote(name | lower) in visible %}
+      {% do compared.append(name ~ '::text') %}
+    {% endfor %}
+    {% set texts = 'select ' ~ compared | join(', ') ~ ' from ' %}
+    {% if fits and run_query('with a as (' ~ texts ~ this ~ '), b as (' ~ texts ~ '(' ~ query ~ ') s) '
+        ~ '(table a except all table b) union all (table b except all table a) limit 1') %}
+      {% do exceptions.warn("Models read the database's table " ~ this ~ ', whose rows differ from the seed. '
+        ~ 'To reset them, run dbt seed against the database.') %}
+    {% endif %}
+    {% call noop_statement('main', 'TABLE OF THE DATABASE') %}-- {{ this }} is mirrored{% endcall %}
+    {{ return({'relations': [existing]}) }}
+  {% elif not fits %}
+    {{ exceptions.raise_compiler_error('The seed ' ~ this.identifier ~ ' exceeds the 256 KiB of a statement. Run dbt '
+      ~ 'seed against the database, and give its table a primary key or the replica identity full.') }}
+  {% endif %}
+  {{ return(sabot_build('materialized_view', query)) }}
+{% endmacro %}
+
+{% macro sabot_literal(text) %}{{ return("'" ~ text | replace("'", "''") ~ "'") }}{% endmacro %}
+
+{% macro sabot_build(type, query, constraints=[]) %}
+  {# Options of a materialized view, as in config(meta={'sabot': {'history': '1h'}}). #}
+  {% set options = (config.get('meta') or {}).get('sabot', {}) %}
+  {% set relation = this.incorporate(type='materialized_view' if options else type) %}
+  {% set existing = load_cached_relation(this) %}
+  {% set was_stored = existing and existing.is_materialized_view and not relation.is_view %}
+  {% set indexes = (config.get('indexes') or []) | list %}
+  {% for constraint in constraints if constraint.type in ('primary_key', 'unique') %}
+    {% do indexes.append({'columns': constraint.columns, 'unique': true}) %}
+  {% endfor %}
+  {% set statements = [] if relation.is_view else sabot_index_statements(indexes, was_stored) %}
+
   {{ run_hooks(pre_hooks, inside_transaction=False) }}
   {{ run_hooks(pre_hooks, inside_transaction=True) }}
+  {# dbt's own persist_docs needs the finished view, and so would cost a second edit. #}
+  {% set has_docs = config.persist_column_docs() and model.columns %}
+  {% set has_late_docs = has_docs and not sabot_can_query(model) %}
+  {% if has_docs and not has_late_docs %}
+    {% for name in get_columns_in_query(query) if name in model.columns %}
+      {% do statements.append('comment on column ' ~ this ~ '.' ~ adapter.quote(name) ~ ' is '
+        ~ sabot_literal(model.columns[name].description)) %}
+    {% endfor %}
+  {% endif %}
 
-  {# Options of the view, as in config(meta={'sabot': {'history': '1h'}}). #}
-  {% set options = (config.get('meta') or {}).get('sabot', {}) %}
-  {% set indexes = sabot_index_statements(relation) %}
+  {# The job applies the transaction as one edit, and COMMIT returns when the view is built. #}
   {% call statement('main') -%}
+    begin;
     {{ config.get('sql_header') or '' }}
     set local max_staleness = 0; {# fails the model if the job does not answer #}
     {% if should_full_refresh() %}set local allow_state_loss = on;{% endif %}
-    create or replace materialized view {{ relation }}
+    create or replace {{ 'view' if relation.is_view else 'materialized view' }} {{ relation }}
     {%- if options %} with (
       {%- for name, value in options.items() %}{{ name }} = '{{ value }}'{{ ', ' if not loop.last }}{% endfor -%}
     ){% endif %} as
-{{ sql }}
+{{ query }}
   {% endcall %}
-  {% for index in indexes %}
-    {% call statement('index') %}{{ index }}{% endcall %}
-  {% endfor %}
-
-  {# The job applies all statements of the transaction as one edit, and COMMIT returns when the view is built. #}
-  {{ run_hooks(post_hooks, inside_transaction=True) }}
+  {% do persist_docs(relation, model, for_columns=false) %}
+  {% if statements %}{% call statement('details') %}{{ statements | join(';\n') }}{% endcall %}{% endif %}
   {{ adapter.commit() }}
 
-  {# dbt asks for the columns of the view, which must exist by now. #}
-  {% if config.persist_relation_docs() or config.persist_column_docs() %}
-    {% call statement('docs') %}select 1{% endcall %} {# begins a transaction, even if there is no description #}
-    {% do persist_docs(relation, model) %}
+  {% do sabot_check_constraints(constraints) %}
+  {% if was_stored %}{% do sabot_check_unchanged(indexes) %}{% endif %}
+  {# Hooks and persist_docs may query the view, which exists only now. #}
+  {% if post_hooks or has_late_docs %}
+    {% call statement('after') %}begin{% endcall %}
+    {{ run_hooks(post_hooks, inside_transaction=True) }}
+    {% do persist_docs(relation, model, for_relation=false, for_columns=has_late_docs) %}
     {{ adapter.commit() }}
   {% endif %}
   {{ run_hooks(post_hooks, inside_transaction=False) }}
   {{ return({'relations': [relation]}) }}
 {% endmacro %}
 
-{# An index is named after its columns, so it survives a run. Those that the model no longer lists are dropped. #}
-{% macro sabot_index_statements(relation) %}
+{# Only materialized views can read the tables of the job's script, which the catalog does not list. #}
+{% macro sabot_can_query(node) %}
+  {% for id in node.depends_on.nodes or [] %}
+    {% set source, input = graph.sources.get(id), graph.nodes.get(id) %}
+    {% if source and not adapter.get_relation(source.database, source.schema, source.identifier)
+        or input and input.config.materialized in ('view', 'ephemeral') and not sabot_can_query(input) %}
+      {{ return(false) }}
+    {% endif %}
+  {% endfor %}
+  {{ return(true) }}
+{% endmacro %}
+
+{#
+  An index is named after its columns, so it survives a run. Those that the model no longer lists are dropped. If a
+  hook creates indexes, it expects a new table, so all others are dropped too.
+#}
+{% macro sabot_index_statements(indexes, was_stored) %}
   {% set statements, names = [], [] %}
-  {% for index in config.get('indexes') or [] %}
-    {% set name = (relation.identifier ~ '_' ~ index.columns | join('_') ~ '_dbt') | replace('"', '') %}
-    {% do names.append(name) %}
-    {% do statements.append('create index if not exists ' ~ adapter.quote(name) ~ ' on ' ~ relation
+  {% for index in indexes %}
+    {% set suffix = '_key_dbt' if index.unique else '_dbt' %}
+    {% do names.append((this.identifier ~ '_' ~ index.columns | join('_') ~ suffix) | replace('"', '')) %}
+    {% do statements.append('create ' ~ ('unique ' if index.unique else '') ~ 'index if not exists '
+      ~ adapter.quote(names[-1]) ~ ' on ' ~ this ~ ' using ' ~ (index.type or 'btree')
       ~ ' (' ~ index.columns | join(', ') ~ ')') %}
   {% endfor %}
-  {% if load_cached_relation(relation) %}
-    {% set existing = run_query("select indexname from pg_indexes where schemaname = '" ~ relation.schema
-      ~ "' and tablename = '" ~ relation.identifier ~ "' and right(indexname, 4) = '_dbt'") %}
-    {% for row in existing if row[0] not in names %}
-      {% do statements.append('drop index ' ~ adapter.quote(relation.schema) ~ '.' ~ adapter.quote(row[0])) %}
+  {% if was_stored %}
+    {% set has_hook = 'index' in post_hooks | map(attribute='sql') | join | lower %}
+    {% set existing = run_query('select relname from pg_index join pg_class on oid = indexrelid where not '
+      ~ 'indisprimary and indrelid = ' ~ sabot_literal(this.include(database=false)) ~ '::regclass') %}
+    {% for row in existing if row[0] not in names and (has_hook or row[0].endswith('_dbt')) %}
+      {% do statements.append('drop index ' ~ adapter.quote(this.schema) ~ '.' ~ adapter.quote(row[0])) %}
     {% endfor %}
   {% endif %}
   {{ return(statements) }}
+{% endmacro %}
+
+{% macro sabot_check_constraints(constraints) %}
+  {% for c in constraints %}
+    {% set columns = '(' ~ c.columns | join(', ') ~ ')' %}
+    {% if c.type in ('not_null', 'primary_key') %}
+      {% do sabot_refuse_rows('the not-null constraint on ' ~ columns, 'not ' ~ columns ~ ' is not null') %}
+    {% elif c.type == 'check' and c.expression %}
+      {% do sabot_refuse_rows('the check constraint ' ~ c.expression, 'not (' ~ c.expression ~ ')') %}
+    {% elif c.type == 'foreign_key' and (c.to or '(' in (c.expression or '')) %}
+      {% set parent = [c.to, c.to_columns | join(', ')] if c.to else c.expression.split(')')[0].split('(') %}
+      {% do sabot_refuse_rows('the foreign key ' ~ columns, columns ~ ' is not null and (' ~ columns ~ ' in (select '
+        ~ parent[1] ~ ' from ' ~ parent[0] ~ ')) is not true') %}
+    {% elif c.type != 'unique' %}
+      {% do exceptions.warn('Sabot does not check the ' ~ c.type ~ ' constraint of ' ~ this ~ ': add a data test.') %}
+    {% endif %}
+  {% endfor %}
+{% endmacro %}
+
+{# The job does not build an unchanged model again, and dbt does not print the warnings that its readers get. #}
+{% macro sabot_check_unchanged(indexes) %}
+  {% for index in indexes if index.unique %}
+    {% set columns = index.columns | join(', ') %}
+    {% do sabot_refuse_rows('the unique index on (' ~ columns ~ ')',
+      '(' ~ columns ~ ') is not null group by ' ~ columns ~ ' having count(*) > 1') %}
+  {% endfor %}
+  {% for row in run_query('select failing_rows from sabot_views where failing_rows > 0 and '
+      ~ sabot_literal(this.schema ~ '.' ~ this.identifier) ~ " in (name, job || '.' || name, 'public.' || name)") %}
+    {% do exceptions.warn(this ~ ' omits ' ~ row[0] ~ ' of its input rows. Query it in psql for the reason.') %}
+  {% endfor %}
+{% endmacro %}
+
+{% macro sabot_refuse_rows(constraint, condition) %}
+  {% if run_query('select 1 from ' ~ this ~ ' where ' ~ condition ~ ' limit 1') %}
+    {{ exceptions.raise_database_error('a row of ' ~ this ~ ' violates ' ~ constraint) }}
+  {% endif %}
 {% endmacro %}

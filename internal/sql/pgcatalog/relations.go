@@ -19,6 +19,9 @@ func (c *Catalog) classes() (rows []row) {
 		if r.Kind != viewKind {
 			class = class.with(row{"relam": heapOID, "relreplident": "d", "relfilenode": r.oid})
 		}
+		if r.Uncapturable { // The macros for dbt rely on this.
+			class["relreplident"] = "n"
+		}
 		if r.Bytes != nil {
 			class["reltuples"] = r.Rows
 		}

@@ -106,7 +106,7 @@ func (l jobListing) describe(ctx context.Context, r *namespace.Relation) (d pgca
 	switch r.Kind {
 	case namespace.Table:
 		t := l.Tables[r.Target]
-		d = pgcatalog.Relation{Kind: "table", Columns: t.Schema, Key: t.Key}
+		d = pgcatalog.Relation{Kind: "table", Columns: t.Schema, Key: t.Key, Uncapturable: t.Problem != ""}
 		for _, column := range t.Key {
 			d.NotNull = append(d.NotNull, t.Schema.FieldIndices(column)...)
 		}
