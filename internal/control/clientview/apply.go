@@ -180,6 +180,10 @@ func (e *editor) createView(text string, c *parser.CreateView) *plan.Refusal {
 		return err
 	}
 	view, at := p.key(), c.Name[0].Start
+	if !c.Materialized && len(c.Columns) > 0 && len(parser.NodesOf[*parser.Star](c.Query)) > 0 {
+		return refusal(sqlstate.Unsupported, c.Columns[0].Start, "a plain view cannot have both * and a list of column "+
+			"names, which would shift when an input gains a column: name the columns in its query")
+	}
 	inputs := e.resolve(view, c.Query)
 	if err := e.checkFollowed(inputs, at); err != nil {
 		return err

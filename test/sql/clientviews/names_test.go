@@ -78,6 +78,7 @@ func TestPlainViews(t *testing.T) {
 		"create or replace view paid as table twice":                  "reads itself",
 		"create or replace materialized view shop.big as table twice": "reads",
 		"comment on column paid.missing is ''":                        "error 42703",
+		"create view v (a, b, c, d) as select *, 1 from big":          "name the columns in its query",
 		"create index on paid (cents)":                                "error 42809",
 		"refresh materialized view paid":                              "error 42809",
 		"drop materialized view paid":                                 "use DROP VIEW",
