@@ -105,7 +105,7 @@ func (c runCmd) runWithServer(ctx context.Context, k *kong.Context) error {
 	} else if err != nil {
 		return err
 	}
-	line.LocalPage = !server.HasUsers()
+	line.LocalPage = !server.HasUsers() && c.Engine.HTTP == ""
 	buildAndServe := func(f jobs.Flags) *sabot.Job {
 		job := f.Build()
 		if name := cmp.Or(c.Engine.As, job.Name()); name != "" { // a job without a name is about to be refused
@@ -115,6 +115,9 @@ func (c runCmd) runWithServer(ctx context.Context, k *kong.Context) error {
 		return job
 	}
 	options := append(jobs.Options(""), jobrun.HTTPS[jobs.Flags](server.TLS()))
+	if line.LocalPage { // The readers of any other page have no access to the source database.
+		options = append(options, jobrun.Queries[jobs.Flags](server.Query))
+	}
 	code := jobrun.Execute(ctx, line, k.Stdout, k.Stderr, buildAndServe, options...)
 	if err := server.Close(); err != nil {
 		fmt.Fprintln(k.Stderr, "error: stop the SQL server:", err)

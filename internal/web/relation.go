@@ -14,6 +14,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/base/secret"
 	"github.com/sabot-stream/sabot/internal/expr/strfunc"
 	"github.com/sabot-stream/sabot/internal/plan"
+	"github.com/sabot-stream/sabot/internal/plan/namespace"
 	"github.com/sabot-stream/sabot/internal/rows/schemacodec"
 	"github.com/sabot-stream/sabot/view"
 )
@@ -40,10 +41,19 @@ type Details struct {
 // Views is the reply of GET /v1/jobs/NAME/views. It has the columns that queries can name, by view.
 type Views struct {
 	Views map[string][]Column `json:"views"`
+	// Others has the tables and plain views, from which views can be built.
+	Others []NamedRelation `json:"others,omitempty"`
 	// NeedQuotes has the names of views and columns that a query must quote, such as keywords.
 	NeedQuotes []string `json:"need_quotes,omitempty"`
 	// Editable is set if the job takes client views.
 	Editable bool `json:"editable,omitempty"`
+}
+
+// NamedRelation is a table or a plain view.
+type NamedRelation struct {
+	Name      string   `json:"name"`      // as SQL, with its schema
+	Columns   []Column `json:"columns"`   // empty unless it is a mirrored table
+	Queryable bool     `json:"queryable"` // otherwise only views can read it
 }
 
 func (s *Server) details(r *http.Request) (any, error) {
@@ -156,11 +166,17 @@ func (s *Server) viewColumns(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	all, err := v.Materialized()
+	catalog, err := v.Catalog()
+	if err != nil {
+		return nil, err
+	}
 	out := Views{Views: map[string][]Column{}}
 	out.Editable = checkpoint.SourceOf(v.Manifest(), plan.RequestsSource) != nil
+	if out.Editable {
+		out.Others = otherRelations(catalog)
+	}
 	var names []string
-	for _, m := range all {
+	for _, m := range catalog.Views {
 		out.Views[m.Name] = sqlColumns(m.Schema)
 		names = append(names, m.Name)
 		for _, c := range out.Views[m.Name] {
@@ -170,7 +186,25 @@ func (s *Server) viewColumns(r *http.Request) (any, error) {
 	slices.Sort(names)
 	isPlain := func(name string) bool { return strfunc.QuoteIdentifier(name) == name }
 	out.NeedQuotes = slices.DeleteFunc(slices.Compact(names), isPlain)
-	return out, err
+	return out, nil
+}
+
+func otherRelations(catalog *view.Catalog) (all []NamedRelation) {
+	for _, r := range catalog.Relations {
+		if r.Kind == namespace.Materialized || !catalog.IsListed(namespace.Scope{}, r) {
+			continue
+		}
+		named := NamedRelation{
+			Name:      strfunc.QuoteIdentifier(r.Schema) + "." + strfunc.QuoteIdentifier(r.Name),
+			Columns:   []Column{},
+			Queryable: r.Kind != namespace.Declared && r.Kind != namespace.CopiedTable,
+		}
+		if t := catalog.Tables[r.Target]; t != nil {
+			named.Columns = sqlColumns(t.Schema)
+		}
+		all = append(all, named)
+	}
+	return all
 }
 
 func sqlColumns(schema *arrow.Schema) []Column {

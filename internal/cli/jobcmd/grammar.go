@@ -21,7 +21,7 @@ type Line[P any] struct {
 	Engine  Flags
 	Command Command
 	// LocalPage is set if everyone on this machine can read and edit the job anyway. The process then
-	// serves its page on a loopback port, unless Engine has an address.
+	// serves its page on a free loopback port, and prints a control token.
 	LocalPage bool
 }
 
@@ -63,7 +63,9 @@ type RoleProgram[P any, R Command] struct {
 }
 
 // Line returns the command line that has been parsed into p.
-func (p *RoleProgram[P, R]) Line() Line[P] { return Line[P]{Params: p.Params, Engine: p.Engine, Command: p.Role} }
+func (p *RoleProgram[P, R]) Line() Line[P] {
+	return Line[P]{Params: p.Params, Engine: p.Engine, Command: p.Role}
+}
 
 func (*RoleProgram[P, R]) role() string { return strings.ToLower(reflect.TypeFor[R]().Name()) }
 

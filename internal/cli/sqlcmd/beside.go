@@ -14,6 +14,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/sql/server"
 	"github.com/sabot-stream/sabot/internal/sql/session"
 	"github.com/sabot-stream/sabot/objstore/bucketurl"
+	"github.com/sabot-stream/sabot/view"
 )
 
 // besideConnections limits the clients of a server that shares its process with a job.
@@ -91,6 +92,11 @@ func (b *Beside) UseMirrorsOf(job *sabot.Job) {
 			b.sessions.Mirrors = append(b.sessions.Mirrors, m)
 		}
 	}
+}
+
+// Query is a view.QueryFunc that reads the same tables as the server's clients. It must follow UseMirrorsOf.
+func (b *Beside) Query(ctx context.Context, q view.Query) (view.Answer, error) {
+	return session.QueryWithMirrors(ctx, q, b.sessions.Mirrors)
 }
 
 // Serve starts to accept clients. It must be called at most once.

@@ -9,13 +9,19 @@ import (
 	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/parser"
+	"github.com/sabot-stream/sabot/internal/plan/mirror"
 	"github.com/sabot-stream/sabot/view"
 )
 
 // QueryJob is the view.QueryFunc behind the query tab of the web page. A Go job enables that tab
 // with run.Queries.
 func QueryJob(ctx context.Context, q view.Query) (view.Answer, error) {
-	db := Open(Options{Bucket: q.Bucket, Job: q.Job, Memory: q.Memory})
+	return QueryWithMirrors(ctx, q, nil)
+}
+
+// QueryWithMirrors is like QueryJob, but may read the databases of the job's mirrors; see Options.Mirrors.
+func QueryWithMirrors(ctx context.Context, q view.Query, mirrors []*mirror.Mirror) (view.Answer, error) {
+	db := Open(Options{Bucket: q.Bucket, Job: q.Job, DefaultJob: q.Job, Mirrors: mirrors, Memory: q.Memory})
 	defer db.Close()
 	session := db.ClientSession()
 	// The page shows views without their schemas, and a table in public may have the same name.

@@ -113,6 +113,7 @@ func testFirstHour(t *testing.T, sabot string) {
 	b.inspect("first-hour-group")
 
 	eval[string](b, `location.hash = "/shop/query"`)
+	b.wait("Tables and plain views", "shop.invoices")
 	b.until(editorRoot)
 	b.click(".editor")
 	b.do(chromedp.KeyEvent("create materialized view total as select sum(id) as n from invoices"))

@@ -29,14 +29,20 @@ export function draw({ address, feed, redraw }) {
   if (catalog.error)
     return h("section", { class: "panel empty" }, h("p", { class: "bad" }, `■ ${catalog.error.message}`));
   if (!catalog.data) return null;
-  const { views } = catalog.data;
+  const { views, others } = catalog.data;
   if (!Object.keys(views).length && !catalog.data.editable) {
     return notice("No views", "Add one to the job with CREATE MATERIALIZED VIEW, or with View in Go.");
   }
   return h(
     "div",
     { class: "state" },
-    h("section", { class: "panel", "aria-label": "Views" }, h("h2", null, "Views"), list(address.job, views)),
+    h(
+      "section",
+      { class: others ? "panel two-lists" : "panel", "aria-label": "Views" },
+      h("h2", null, "Views"),
+      list(address.job, views),
+      others && [h("h2", null, "Tables and plain views"), otherList(address.job, others)],
+    ),
     h(
       "section",
       { class: "panel results" },
@@ -67,15 +73,22 @@ function shortcut(job, sql, ...content) {
   return h("li", { key: sql }, h("button", { type: "button", class: "plain", onclick: () => run(job, sql) }, content));
 }
 
+const described = (name, columns) => [
+  h("b", null, name),
+  h("span", { class: "muted" }, columns.map((c) => c.name).join(", ")),
+];
+
 function list(job, views) {
-  const item = ([name, columns]) =>
-    shortcut(
-      job,
-      selectAll(name),
-      h("b", null, name),
-      h("span", { class: "muted" }, columns.map((c) => c.name).join(", ")),
-    );
+  const item = ([name, columns]) => shortcut(job, selectAll(name), described(name, columns));
   return h("ul", { class: "tables" }, Object.entries(views).map(item));
+}
+
+function otherList(job, relations) {
+  const item = ({ name, columns, queryable }) =>
+    queryable
+      ? shortcut(job, `SELECT * FROM ${name} LIMIT 100`, described(name, columns))
+      : h("li", { key: name, class: "inert", title: "Only a view can read it" }, described(name, columns));
+  return h("ul", { class: "tables" }, relations.map(item));
 }
 
 function form({ job, query }, catalog, redraw) {
