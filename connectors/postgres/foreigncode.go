@@ -151,10 +151,14 @@ const resolvesTypes = `(prolang <> (select oid from pg_language where lanname = 
 // function may run the checks and casts of its arguments' types, which the tree does not show.
 const typePattern = `':\w*typ(?:e|id|eid|eId) (\d{5,})'`
 
+// hashCheckOID identifies satisfies_hash_partition. It is immutable, but loads the partition key of
+// any table, and so runs the code in that key.
+const hashCheckOID = "5028"
+
 // onlyComputes is true for a row of pg_proc that reveals and changes nothing, whatever its arguments are.
 // Besides immutable functions, these are the usual defaults, and the functions of dates and times, which
 // depend on the time zone.
-const onlyComputes = `(provolatile = 'i' or oid < ` + firstUserOID + ` and (
+const onlyComputes = `(provolatile = 'i' and oid <> ` + hashCheckOID + ` or oid < ` + firstUserOID + ` and (
 	proname in ('now', 'clock_timestamp', 'statement_timestamp', 'transaction_timestamp', 'nextval', 'random',
 		'gen_random_uuid', 'uuidv4', 'uuidv7', 'concat', 'concat_ws', 'textanycat', 'anytextcat')
 	or provolatile = 's' and proargtypes::oid[] && '{date, timestamp, timestamptz, interval}'::regtype[]::oid[]))`
@@ -162,7 +166,7 @@ const onlyComputes = `(provolatile = 'i' or oid < ` + firstUserOID + ` and (
 // quickCheckQuery has the parameters of foreignCodeQuery. Its first column is false if that query would find
 // nothing, and both are false if rivalsQuery would find nothing either. It takes a fraction of the time, which
 // matters because a source may check before every row. The planner evaluates only immutable functions, so
-// known expressions without a user's function or type are harmless.
+// known expressions without a user's function or type are harmless, apart from hashCheckOID.
 const quickCheckQuery = `
 select cardinality($4::text[]) > 0 or exists (select from pg_class c
 	where oid = any ($5::bigint[]::oid[] || array(select to_regclass(unnest($1::text[]))::oid)) and (
@@ -170,7 +174,7 @@ select cardinality($4::text[]) > 0 or exists (select from pg_class c
 		or $2 and (relhastriggers or relchecks > 0)
 		or array(select concat(indexprs, indpred) from pg_index where indrelid = c.oid
 			union all select stxexprs::text from pg_statistic_ext where stxrelid = c.oid
-			)::text ~ (':\w*(funcid|opno|typ(e|id|eid|eId)) \d{5}|' || ` + unknownNode + `)
+			)::text ~ (':\w*(funcid|opno|typ(e|id|eid|eId)) \d{5}|funcid ` + hashCheckOID + ` |' || ` + unknownNode + `)
 		or (select bool_or($2 and atthasdef or atttypid >= ` + firstUserOID + ` and ($2 or attname = any ($3::text[])
 				or attnum in (select unnest(indkey) from pg_index where indrelid = c.oid and indisunique)))
 			from pg_attribute where attrelid = c.oid and attnum > 0))),

@@ -228,6 +228,8 @@ func TestMirrorSetsForeignCodeAside(t *testing.T) {
 		create domain d as int check (trap() > 0); create table listed (id d[] primary key);
 		create extension hstore; create type c as (a d, b int); create table populated (id int primary key);
 		create index on populated ((id + (populate_record(null::c, 'a=>1'::hstore)).b));
+		create table hashed (id int) partition by hash ((id + trap())); create table probing (id int primary key);
+		create index on probing (id) where satisfies_hash_partition('hashed'::regclass, 1, 0, 1);
 		create table harmless (id int primary key check (id > trap() - 9), n d default trap(),
 			twice int generated always as (n * 2) stored, more int generated always as (id + trap()) stored);
 		create trigger x after insert on harmless execute function fire();
@@ -236,12 +238,12 @@ func TestMirrorSetsForeignCodeAside(t *testing.T) {
 	m.expect()
 	h.Exec("insert into harmless values (1, 2)")
 	m.expect()
-	for _, name := range []string{"indexed", "analyzed", "parted", "coerced", "listed", "populated"} {
+	for _, name := range []string{"indexed", "analyzed", "parted", "coerced", "listed", "populated", "probing"} {
 		if !strings.Contains(m.aside[name], "trust = '"+h.owner+"'") {
 			t.Errorf("the problem of table %s is %q", name, m.aside[name])
 		}
 	}
-	if len(m.aside) != 6 {
+	if len(m.aside) != 8 {
 		t.Errorf("these tables are set aside: %q", m.aside)
 	}
 	if h.Int("select count(*) from pg_namespace where nspname = 'sabot_mirror' and nspowner = 'postgres'::regrole") != 1 {
@@ -250,7 +252,7 @@ func TestMirrorSetsForeignCodeAside(t *testing.T) {
 	h.wantNoCalls()
 
 	m.stop()
-	h.asOwner("create or replace function trap() returns int immutable return 1")
+	h.asOwner("drop table hashed, probing; create or replace function trap() returns int immutable return 1")
 	m.source.Trust = []string{h.owner}
 	m.expect()
 	if len(m.aside) > 0 {
