@@ -108,6 +108,10 @@ func (r *Restated) restateToken(tokens []token, i int) (string, error) {
 	switch {
 	case t.kind == text:
 		return enclose("'", t.text), nil
+	case t.key == "collate" && next.kind == word && next.key != "pg_catalog": // In x COLLATE FROM t, it is an alias.
+		return "", fmt.Errorf("PostgreSQL may take the collation %s for a keyword", next)
+	case t.key == "table" && next.key == "(":
+		return "", errors.New("PostgreSQL has no TABLE (...)")
 	case t.key == "table" && !isQualified && (i == 0 || tokens[i-1].key != "as"): // TABLE takes no alias.
 		return "select * from", nil
 	case t.kind == parameter, strings.HasPrefix(t.key, "$"), t.key == "operator" && next.key == "(":

@@ -233,6 +233,9 @@ func (q *viewQuery) restate(db rowhash.Querier, now time.Time) (rowhash.Query, e
 		restated, err := parser.Restate(r.text, r.query, at, func(name []parser.Ident) string {
 			return q.relations[r.bound[parser.Spelling(name)]].sql(db, r.edition)
 		})
+		if err == nil {
+			err = checkCalls(r.query, restated)
+		}
 		if err != nil {
 			return out, fmt.Errorf("in the view %s: %w", r.name, err)
 		}
@@ -251,6 +254,50 @@ func (q *viewQuery) restate(db rowhash.Querier, now time.Time) (rowhash.Query, e
 	out.SQL = fmt.Sprintf("with %s select %s from %s", strings.Join(definitions, ", "), quoteAll(columns),
 		q.views[len(q.views)-1].alias())
 	return out, nil
+}
+
+// checkCalls refuses the calls whose names do not tell whether they are safe. That the job has
+// accepted a query proves nothing, because it ignores some parts, such as an unused WINDOW.
+func checkCalls(q *parser.Query, restated parser.Restated) error {
+	for _, f := range parser.NodesOf[*parser.TableFunction](q) {
+		args := slices.Clone(f.Args)
+		for _, named := range f.Named {
+			args = append(args, named.Expr)
+		}
+		for _, arg := range args {
+			switch arg.(type) {
+			case *parser.TableRef, *parser.DerivedTable, *parser.TableFunction: // The tree may lack parts of its text.
+				return fmt.Errorf("PostgreSQL cannot pass a table to the function %q", f.Name)
+			}
+		}
+	}
+	otherSettings := 0 // Some of them contain passwords.
+	for _, name := range slices.Concat(restated.Calls, restated.Fields) {
+		if name == "current_setting" {
+			otherSettings++
+		}
+	}
+	for _, call := range parser.NodesOf[*parser.Call](q) {
+		if readsZone(call) {
+			otherSettings--
+		}
+	}
+	if otherSettings > 0 {
+		return errors.New("its query reads a setting other than the time zone")
+	}
+	return nil
+}
+
+func readsZone(c *parser.Call) bool {
+	if c.Written.Name != "current_setting" || len(c.Args) == 0 {
+		return false
+	}
+	name := c.Args[0]
+	if cast, ok := name.(*parser.Cast); ok { // as pg_dump writes it
+		name = cast.Of
+	}
+	l, ok := name.(*parser.Literal)
+	return ok && strings.EqualFold(l.Text, "timezone")
 }
 
 func (r *relation) alias() string { return fmt.Sprintf(`"sabot %d"`, r.index) }

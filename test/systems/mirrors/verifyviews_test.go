@@ -97,6 +97,7 @@ func TestVerifyAViewWhileItIsWritten(t *testing.T) {
 func TestVerifyGivesNobodyThePrivilegesOfTheJob(t *testing.T) {
 	r := newViewRig(t, "create function pg_read_file(x text) returns text language sql return x;")
 	defer r.start().Kill()
+	unbound := func(e string) string { return "select id from orders window unused as (order by " + e + ")" }
 	for _, c := range []struct {
 		query string
 		code  int
@@ -104,6 +105,12 @@ func TestVerifyGivesNobodyThePrivilegesOfTheJob(t *testing.T) {
 	}{
 		{"select pg_read_file('PG_VERSION') from orders", 2, "uses the function pg_read_file"},
 		{"select o.pg_sleep from (select id as pg_sleep from orders) o", 2, "uses the function pg_sleep"},
+		{unbound("(select rolpassword collate from pg_authid)"), 2, "for a keyword"},
+		{unbound("(table((select 1)), public.people)"), 2, "has no TABLE"},
+		{unbound("(select from tumble(cast('{1}' as public.checked[]) in (select 1)))"), 2, "cannot pass a table"},
+		{unbound("satisfies_hash_partition(1, 1, 0, 1)"), 2, "uses the function satisfies_hash_partition"},
+		{unbound("current_setting('primary_conninfo')"), 2, "reads a setting"},
+		{`select id, current_setting('TimeZone') collate "C" as zone from orders`, 0, "equal"},
 		{"with pg_authid as (table orders) table pg_authid", 2, "reserved name"},
 		{"select id -- Postgres ends a comment here:\r, pg_read_file('PG_VERSION')\n from orders", 0, "equal"},
 		{`select e'\', version(), \'' as "a"", b", $x$'$x$ as c from orders`, 0, "equal"},
