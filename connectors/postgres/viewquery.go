@@ -262,7 +262,7 @@ func snapshotAt(at lsn, isFresh bool, snapshots []exportedSnapshot, commits []lo
 
 // Run implements rowhash.Querier.
 func (q *viewQuerier) Run(ctx context.Context, query rowhash.Query, visit func([][]byte) error) error {
-	settings := map[string]string{"timezone": cmp.Or(query.Zone, "UTC")}
+	settings := map[string]string{"timezone": cmp.Or(query.Zone, "UTC"), "cursor_tuple_fraction": "1"}
 	if deadline, ok := ctx.Deadline(); ok { // The query must end even if this process is killed.
 		settings["statement_timeout"] = strconv.FormatInt(max(1, deadline.Sub(wall.Now()).Milliseconds()), 10)
 	}
@@ -282,21 +282,73 @@ func (q *viewQuerier) Run(ctx context.Context, query rowhash.Query, visit func([
 	if err == nil {
 		err = q.admit(ctx, query)
 	}
+	if err == nil {
+		err = q.withoutRivals(ctx, func() error { return q.declare(ctx, query.SQL) })
+	}
 	if err != nil {
 		return err
 	}
-	// The extended protocol takes only one statement.
-	result := q.reader.PgConn().ExecParams(ctx, query.SQL, nil, nil, nil, nil)
-	for result.NextRow() {
-		if err := visit(result.Values()); err != nil {
-			return err // Closing the result would read all of it.
+	return q.fetch(ctx, visit)
+}
+
+// withoutRivals keeps the owners of the tables from adding code until plan has returned.
+func (q *viewQuerier) withoutRivals(ctx context.Context, plan func() error) error {
+	return pgx.BeginFunc(ctx, q.db, func(tx pgx.Tx) error {
+		for i, c := range q.catalogs {
+			read := tableRead{c, q.columns[i], q.sources[i].Trust}
+			// The lock lasts as long as tx.
+			if err := read.admit(ctx, tx, rivalLockWait, func(admission) error { return nil }); err != nil {
+				return err
+			}
 		}
+		return plan()
+	})
+}
+
+// declare plans a query as the cursor view_rows. The server locks each relation that it finds in the
+// text, so a new lock reveals one that our parser has missed.
+func (q *viewQuerier) declare(ctx context.Context, sql string) error {
+	const countLocked = "select count(distinct relation) from pg_lock_status() where pid = pg_backend_pid()"
+	var before, after int
+	if err := q.reader.QueryRow(ctx, countLocked).Scan(&before); err != nil {
+		return err
 	}
-	if _, err = result.Close(); err != nil {
-		return fmt.Errorf("PostgreSQL cannot run its query: %w", err)
+	conn := q.reader.PgConn()
+	// The extended protocol takes only one statement.
+	if _, err := conn.Prepare(ctx, "view_query", "declare view_rows no scroll cursor for "+sql, nil); err != nil {
+		return cannotRun(err)
+	}
+	if err := q.reader.QueryRow(ctx, countLocked).Scan(&after); err != nil {
+		return err
+	}
+	if after != before {
+		return errors.New("in PostgreSQL, its query would read a table that the view does not read")
+	}
+	if _, err := conn.ExecPrepared(ctx, "view_query", nil, nil, nil).Close(); err != nil {
+		return cannotRun(err)
 	}
 	return nil
 }
+
+// fetch visits the rows of the cursor. The server stores the result of a FETCH before it sends any.
+func (q *viewQuerier) fetch(ctx context.Context, visit func([][]byte) error) error {
+	for {
+		result := q.reader.PgConn().ExecParams(ctx, "fetch 5000 from view_rows", nil, nil, nil, nil)
+		for result.NextRow() {
+			if err := visit(result.Values()); err != nil {
+				return err // Closing the result would read all of it.
+			}
+		}
+		tag, err := result.Close()
+		if err != nil {
+			return cannotRun(err)
+		} else if tag.RowsAffected() == 0 {
+			return nil
+		}
+	}
+}
+
+func cannotRun(err error) error { return fmt.Errorf("PostgreSQL cannot run its query: %w", err) }
 
 // checkUnaltered fails if a table has changed between TableSQL and its lock. No snapshot keeps the
 // rows of a table that is truncated or rewritten.
@@ -340,7 +392,7 @@ where k.oid >= ` + firstUserOID + ` and not pg_has_role(proowner, current_user, 
 			and (y.oid in (select oid from types) or typrelid in (select oid from relations)))`
 
 // admit refuses a query that would give its author, or an owner in the database, the privileges of the
-// job's user. Like a sink, it cannot shut rivals out.
+// job's user. Like a sink, it cannot shut out the rivals that own types or schemas.
 func (q *viewQuerier) admit(ctx context.Context, query rowhash.Query) error {
 	var name string
 	err := q.db.QueryRow(ctx, unsafeNameQuery, query.Calls, query.Fields, query.Types).Scan(&name)

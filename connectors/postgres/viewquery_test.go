@@ -1,0 +1,50 @@
+package postgres
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/connectors/rowhash"
+)
+
+func TestViewQueryIsConfined(t *testing.T) {
+	t.Parallel()
+	h := newHostile(t, server.Get(t))
+	h.asOwner(`create table t (id int primary key) partition by list (id); create table secret (id int);
+		create table part partition of t default with (autovacuum_enabled = false);
+		insert into t select generate_series(1, 6000)`)
+	source := Source{URL: h.as("reader", "grant all on t, secret to USER"), Table: "public.t"}
+	expect := func(sql, want string) {
+		t.Helper()
+		tables := []rowhash.QueriedTable{{Source: source, Columns: []string{"id"}}}
+		opened, err := source.OpenQuerier(t.Context(), connectors.Env{Job: "job"}, tables)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer opened.Close()
+		q := opened.(*viewQuerier)
+		results, err := q.db.PgConn().Exec(t.Context(), "begin; select pg_export_snapshot()").ReadAll()
+		if err != nil {
+			t.Fatal(err)
+		}
+		q.snapshot = string(results[1].Rows[0][0])
+		count := 0
+		err = q.Run(t.Context(), rowhash.Query{SQL: sql}, func([][]byte) error {
+			count++
+			return nil
+		})
+		if got := fmt.Sprint(count, " rows: ", err); !strings.Contains(got, want) {
+			t.Errorf("%s returns %s, want %s", sql, got, want)
+		}
+	}
+	expect("select t, t.* from public.t group by 1, id", "6000 rows: <nil>")
+	expect("select from public.t, public.secret", "a table that the view does not read")
+	expect("select from pg_class", "a table that the view does not read")
+
+	// No check can see this index, which might be committed just before the query is planned.
+	h.asOwner("begin; create index on part ((id + trap()))")
+	expect("table public.t", "is not trusted")
+	h.Exec("rollback")
+}
