@@ -115,10 +115,15 @@ type exportedSnapshot struct {
 	name    string
 	xmax    uint32 // no transaction from this one on had ended
 	running []uint32
+	// unknown counts the transactions just before xmax that may be missing from running. A standby
+	// lists none.
+	unknown uint32
 }
 
+func (s exportedSnapshot) knows(xid uint32) bool { return s.xmax-1-xid >= s.unknown }
+
 func (s exportedSnapshot) sees(xid uint32) bool {
-	return int32(xid-s.xmax) < 0 && !slices.Contains(s.running, xid)
+	return int32(xid-s.xmax) < 0 && s.knows(xid) && !slices.Contains(s.running, xid)
 }
 
 // loggedCommit is a transaction that has changed one of the tables.
@@ -168,8 +173,10 @@ func (q *viewQuerier) exportDuring(ctx context.Context, catchUp func(context.Con
 	export := func() error {
 		var s exportedSnapshot
 		err := q.db.QueryRow(ctx, `select pg_export_snapshot(), s::text, pg_snapshot_xmax(s)::xid,
-			array(select pg_snapshot_xip(s)::xid) from pg_current_snapshot() s where s::text <> $1`,
-			last).Scan(&s.name, &last, &s.xmax, &s.running)
+			array(select pg_snapshot_xip(s)::xid),
+			pg_is_in_recovery()::int * (pg_snapshot_xmax(s)::text::int8 - pg_snapshot_xmin(s)::text::int8)
+			from pg_current_snapshot() s where s::text <> $1`,
+			last).Scan(&s.name, &last, &s.xmax, &s.running, &s.unknown)
 		if errors.Is(err, pgx.ErrNoRows) {
 			return wall.Sleep(ctx, snapshotPause)
 		}
@@ -252,7 +259,7 @@ func snapshotAt(at lsn, isFresh bool, snapshots []exportedSnapshot, commits []lo
 		commits = slices.DeleteFunc(commits, func(c loggedCommit) bool { return snapshots[0].sees(c.XID) })
 	}
 	for _, s := range snapshots {
-		disagrees := func(c loggedCommit) bool { return s.sees(c.XID) != (lsn(c.LSN) < at) }
+		disagrees := func(c loggedCommit) bool { return !s.knows(c.XID) || s.sees(c.XID) != (lsn(c.LSN) < at) }
 		if !slices.ContainsFunc(commits, disagrees) {
 			return s.name
 		}

@@ -48,3 +48,14 @@ func TestViewQueryIsConfined(t *testing.T) {
 	expect("table public.t", "is not trusted")
 	h.Exec("rollback")
 }
+
+// Transaction 11 commits before 10, which a standby does not list as running.
+func TestSnapshotOfAStandbyMustBeCertain(t *testing.T) {
+	snapshots := []exportedSnapshot{{name: "between", xmax: 12, unknown: 2}, {name: "after", xmax: 12}}
+	for at, want := range map[lsn]string{50: "", 150: "", 250: "after"} {
+		commits := []loggedCommit{{XID: 9, LSN: 10}, {XID: 11, LSN: 100}, {XID: 10, LSN: 200}}
+		if got := snapshotAt(at, true, snapshots, commits); got != want {
+			t.Errorf("the snapshot at %d is %q, want %q", at, got, want)
+		}
+	}
+}
