@@ -196,15 +196,25 @@ func TestDbtBuildFailsWherePostgresDoes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	writeCodes := func(code string) {
+		p.write("seeds/codes.csv", "code\n"+code+"\n")
+		p.write("seeds/codes.yml", `seeds: [{name: codes, config: {column_types: {code: "varchar(2)"}}}]`)
+		p.write("models/coded.sql", "select '"+code+"'::varchar as code")
+		p.write("models/coded.yml", `models: [{name: coded, config: {contract: {enforced: true}},
+  columns: [{name: code, data_type: "varchar(2)"}]}]`)
+	}
+	writeCodes("ab")
 	writeModels("(1), (2)")
 	p.run(p.ours, "build")
 	p.run(p.theirs, "build")
 	p.connect().equalsPostgres("expected", []string{"rates", "empty", "keyless", "hooked", "key"})
 
+	writeCodes("abc")
 	writeModels("(9), (9), (null)")
+	wanted := []string{"ERROR=7", "duplicate", "not-null", "check constraint", "foreign key", "by zero", "too long"}
 	for _, dir := range []string{p.theirs, p.ours} {
 		out, _ := p.try(dir, "build")
-		for _, want := range []string{"ERROR=5", "duplicate", "not-null", "check constraint", "foreign key", "by zero"} {
+		for _, want := range wanted {
 			if !strings.Contains(out, want) {
 				t.Fatalf("the output lacks %q: %s", want, out)
 			}

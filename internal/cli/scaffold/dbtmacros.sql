@@ -62,11 +62,21 @@
   {% for column in model.columns.values() %}
     {% set name = adapter.quote(column.name) if column.quote else column.name %}
     {% do values.append(name if 'char' in column.data_type | lower else name ~ '::' ~ column.data_type) %}
+    {% if sabot_max_length(column.data_type) %}
+      {% do constraints.append({'type': 'check', 'columns': [name],
+        'expression': 'length(rtrim(' ~ name ~ ')) <= ' ~ sabot_max_length(column.data_type)}) %}
+    {% endif %}
     {% for constraint in column.constraints %}
       {% do constraints.append(dict(constraint, columns=[name])) %}
     {% endfor %}
   {% endfor %}
   {{ return(sabot_build(type, 'select ' ~ values | join(', ') ~ ' from (\n' ~ sql ~ '\n) model', constraints)) }}
+{% endmacro %}
+
+{# Returns n for a type such as varchar(n), and otherwise 0. #}
+{% macro sabot_max_length(type) %}
+  {% set match = modules.re.search('char.*[(] *([0-9]+) *[)] *$', type | lower) %}
+  {{ return(match.group(1) | int if match else 0) }}
 {% endmacro %}
 
 {# A seed is a view over VALUES, unless the job can follow a table of that name in its database. #}
@@ -78,6 +88,11 @@
     {% do names.append(adapter.quote_seed_column(column, config.get('quote_columns'))) %}
     {% set type = config.get('column_types', {}).get(column) or adapter.convert_type(file, loop.index0) %}
     {% do casts.append(names[-1] ~ '::' ~ type) %}
+    {# The cast would cut a value that an insert refuses. #}
+    {% set limit = sabot_max_length(type) %}
+    {% for value in file.columns[loop.index0] if limit and value and (value | string).rstrip(' ') | length > limit %}
+      {{ exceptions.raise_compiler_error('Column ' ~ column ~ ' has a value too long for type ' ~ type ~ ': ' ~ value) }}
+    {% endfor %}
   {% endfor %}
   {% for row in file.rows or [[none] * names | length] %}
     {% set values = [] %}
