@@ -17,8 +17,8 @@ import (
 // listing therefore first reads a version of each object, which needs no lock. It deparses only the
 // objects that have changed, and keeps the earlier text of one whose tables are locked.
 
-// Every manifest contains the definitions, and any user of the database may add some. The oldest come
-// first, so new objects cannot displace those in use.
+// Every manifest contains the definitions, and any user of the database may add some. These limits apply
+// to each owner, so that one role cannot displace the objects of another. The oldest objects come first.
 const (
 	maxDefinitions     = 10_000
 	maxDefinitionBytes = 256 << 10
@@ -63,9 +63,8 @@ type listedDefinition struct {
 	OID int64
 }
 
-// definitionsQuery returns listedDefinitions as JSON, without their text. It omits the objects of
-// extensions, some of which Sabot has built in. A version covers the names of all that the text mentions.
-const definitionsQuery = `
+// withObjects selects the objects that may be definitions.
+const withObjects = `
 with objects(kind, class, oid, schema, name, owner, version, parts_class, parts) as (
 	select case relkind when 'v' then 'view' else 'materialized view' end, c.tableoid, c.oid, relnamespace, relname,
 		relowner, concat(w.xmin, array(select attname from pg_attribute where attrelid = c.oid order by attnum),
@@ -76,19 +75,33 @@ with objects(kind, class, oid, schema, name, owner, version, parts_class, parts)
 	where prokind <> 'p' and prorettype not in ('trigger'::regtype, 'event_trigger'::regtype, 'void'::regtype)
 	union all
 	select case typtype when 'e' then 'enum' else 'domain' end, tableoid, oid, typnamespace, typname, typowner,
-		concat(xmin, format_type(typbasetype, null)), 'pg_constraint'::regclass::oid,
-		array(select k.oid from pg_constraint k where contypid = t.oid order by 1)
+		concat(xmin, format_type(typbasetype, null), (select sum(xmin::text::bigint) from pg_enum where enumtypid = t.oid)),
+		'pg_constraint'::regclass::oid, array(select k.oid from pg_constraint k where contypid = t.oid order by 1)
 	from pg_type t where typtype in ('e', 'd')
-)
-select json_build_object('kind', kind, 'oid', o.oid::bigint, 'schema', nspname, 'name', name,
-	'owner', pg_get_userbyid(owner), 'version', left(encode(sha256(textsend(concat(version, nspname, name, parts,
-		(select sum(xmin::text::bigint) from pg_enum),
-		array(select pg_describe_object(refclassid, refobjid, refobjsubid) from pg_depend
-			where classid = parts_class and objid = any (parts) order by refobjid, refobjsubid)))), 'hex'), 16))::text
-from objects o join pg_namespace n on n.oid = o.schema
-where o.oid >= ` + firstUserOID + ` and nspname !~ '^pg_' and nspname <> 'information_schema'
-	and not exists (select from pg_depend where classid = class and objid = o.oid and deptype = 'e')
-order by o.oid limit $1`
+)`
+
+// definitionsQuery returns listedDefinitions as JSON, without text or version. It omits the objects of
+// extensions, some of which Sabot has built in.
+const definitionsQuery = withObjects + `
+select json_build_object('kind', kind, 'oid', oid::bigint, 'schema', nspname, 'name', name,
+	'owner', pg_get_userbyid(owner))::text
+from (select kind, o.oid, nspname, name, owner, row_number() over (partition by owner order by o.oid) as place
+	from objects o join pg_namespace n on n.oid = o.schema
+	where o.oid >= ` + firstUserOID + ` and nspname !~ '^pg_' and nspname <> 'information_schema'
+		and not exists (select from pg_depend where classid = class and objid = o.oid and deptype = 'e')) found
+where place <= $1 order by oid`
+
+// versionsQuery returns a JSON string for each kind in $1 and OID in $2. A version covers the names of all
+// that the text mentions, including the labels of enums.
+const versionsQuery = withObjects + `
+select to_json(left(encode(sha256(textsend(concat(version, schema::regnamespace, name, parts, array(
+	select concat(pg_describe_object(refclassid, refobjid, refobjsubid), (select sum(xmin::text::bigint) from pg_enum
+		where enumtypid = any (array[refobjid, (select typelem from pg_type where oid = refobjid)])))
+	from pg_depend where classid = parts_class and objid = any (parts)
+	order by refobjid, refobjsubid)))), 'hex'), 16))::text
+from unnest($1::text[], $2::bigint[]::oid[]) with ordinality u(kind, id, n)
+	left join lateral (select * from objects o where o.oid = u.id and o.kind = u.kind offset 0) o on true
+order by n`
 
 // deparseQuery returns a deparsed as JSON for each kind in $1 and OID in $2, or {} if it exceeds $3 bytes.
 const deparseQuery = `
@@ -144,7 +157,7 @@ type deparsed struct {
 }
 
 func (l *definitionLister) list(ctx context.Context, earlier []connectors.Definition) ([]connectors.Definition, error) {
-	listed, err := l.listVersions(ctx)
+	listed, err := l.listObjects(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -156,32 +169,71 @@ func (l *definitionLister) list(ctx context.Context, earlier []connectors.Defini
 	if _, err := l.db.Exec(ctx, limits, maxDeparsing.String()); err != nil {
 		return nil, err
 	}
-	l.deadline = wall.Now().Add(maxDeparsing)
-	var all []connectors.Definition
-	bytes := 0
-	for some := range slices.Chunk(listed, deparsedAtOnce) {
-		isCurrent := func(d listedDefinition) bool { return known[d.ID].Version == d.Version || bytes > maxListingBytes }
-		if err := l.deparse(ctx, slices.DeleteFunc(slices.Clone(some), isCurrent), known); err != nil {
+	byOwner := map[string][]listedDefinition{}
+	for _, d := range listed {
+		byOwner[d.Owner] = append(byOwner[d.Owner], d)
+	}
+	for _, objects := range byOwner {
+		if err := l.update(ctx, objects, known); err != nil {
 			return nil, err
 		}
-		for _, row := range some {
-			d, ok := known[row.ID]
-			if !ok {
-				d.Problem = "its text could not be read yet, as while a migration locks its tables"
-			}
-			if bytes += len(d.SQL) + len(d.Parameters) + len(fmt.Sprint(d.Indexes)); bytes > maxListingBytes {
-				d = connectors.Definition{Problem: fmt.Sprintf("the older definitions already fill the %d MiB that a "+
-					"job stores", maxListingBytes>>20)}
-			}
-			d.Kind, d.Schema, d.Name, d.ID, d.Owner = row.Kind, row.Schema, row.Name, row.ID, row.Owner
-			all = append(all, d)
+	}
+	var all []connectors.Definition
+	for _, row := range listed {
+		d, ok := known[row.ID]
+		if !ok {
+			d.Problem = "its text could not be read yet, as while a migration locks its tables"
 		}
+		d.Kind, d.Schema, d.Name, d.ID, d.Owner = row.Kind, row.Schema, row.Name, row.ID, row.Owner
+		all = append(all, d)
 	}
 	_, err = l.db.Exec(ctx, "reset lock_timeout; reset statement_timeout")
 	return all, err
 }
 
-func (l *definitionLister) listVersions(ctx context.Context) ([]listedDefinition, error) {
+// update stores the current text of one owner's objects in known, as far as the limits allow.
+func (l *definitionLister) update(ctx context.Context, objects []listedDefinition,
+	known map[string]connectors.Definition) error {
+	kinds, oids := keysOf(objects)
+	versions, err := queryJSON[string](ctx, l.db, versionsQuery, kinds, oids)
+	if l.isRefusal(err) {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	for i, version := range versions {
+		objects[i].Version = version
+	}
+	l.deadline = wall.Now().Add(maxDeparsing)
+	bytes := 0
+	for some := range slices.Chunk(objects, deparsedAtOnce) {
+		isCurrent := func(d listedDefinition) bool { return known[d.ID].Version == d.Version || bytes > maxListingBytes }
+		if err := l.deparse(ctx, slices.DeleteFunc(slices.Clone(some), isCurrent), known); err != nil {
+			return err
+		}
+		for _, row := range some {
+			d := known[row.ID]
+			bytes += len(d.SQL) + len(d.Parameters) + len(fmt.Sprint(d.Columns, d.Path, d.Indexes))
+			if bytes > maxListingBytes {
+				known[row.ID] = connectors.Definition{Problem: fmt.Sprintf("the older definitions of its owner already "+
+					"fill the %d MiB that a job stores", maxListingBytes>>20)}
+			}
+		}
+	}
+	return nil
+}
+
+// isRefusal reports whether the server has failed only one query, as for a lock, a timeout or concurrent DDL.
+func (l *definitionLister) isRefusal(err error) bool { return sqlState(err) != "" && !l.db.IsClosed() }
+
+func keysOf(objects []listedDefinition) (kinds []string, oids []int64) {
+	for _, o := range objects {
+		kinds, oids = append(kinds, string(o.Kind)), append(oids, o.OID)
+	}
+	return kinds, oids
+}
+
+func (l *definitionLister) listObjects(ctx context.Context) ([]listedDefinition, error) {
 	incarnation, err := incarnationOf(ctx, l.db)
 	if err != nil {
 		return nil, err
@@ -201,13 +253,9 @@ func (l *definitionLister) deparse(ctx context.Context, objects []listedDefiniti
 	if len(objects) == 0 || wall.Now().After(l.deadline) {
 		return nil
 	}
-	var kinds []string
-	var oids []int64
-	for _, o := range objects {
-		kinds, oids = append(kinds, string(o.Kind)), append(oids, o.OID)
-	}
+	kinds, oids := keysOf(objects)
 	rows, err := queryJSON[deparsed](ctx, l.db, deparseQuery, kinds, oids, maxDefinitionBytes)
-	if sqlState(err) != "" && !l.db.IsClosed() {
+	if l.isRefusal(err) {
 		if len(objects) == 1 {
 			return nil
 		}

@@ -7,7 +7,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/all"
+	"github.com/sabot-stream/sabot/connectors/postgres"
 	"github.com/sabot-stream/sabot/internal/sql/session"
 	"github.com/sabot-stream/sabot/internal/testutil/runtest"
 	"github.com/sabot-stream/sabot/internal/testutil/servertest"
@@ -92,6 +94,7 @@ func TestDefinitionsOfTheDatabase(t *testing.T) {
 	t.Run("meaning", func(t *testing.T) { testMeaningOfDefinitions(t, server) })
 	t.Run("refusals", func(t *testing.T) { testRefusedDefinitions(t, server) })
 	t.Run("renames", func(t *testing.T) { testRenamesAtTheSource(t, server) })
+	t.Run("limits", func(t *testing.T) { testLimitsOfDefinitions(t, server) })
 	t.Run("direct reads", func(t *testing.T) { testDirectReads(t, server) })
 }
 
@@ -265,4 +268,37 @@ func testDirectReads(t *testing.T, server *servertest.Postgres) {
 	r.expectError("table users", "has changed")
 	r.run()
 	r.expect("table users", "1 2")
+}
+
+func testLimitsOfDefinitions(t *testing.T, server *servertest.Postgres) {
+	db := server.Database(t)
+	db.Exec(`create role hoarder; grant create on schema public to hoarder; set role hoarder;
+		do $$ begin for i in 1..20 loop
+			execute format('create function f%s() returns int language plpgsql set search_path = %L as $f$ begin end $f$',
+				i, repeat('x', 250000));
+		end loop; end $$;
+		reset role;
+		create type mood as enum ('glad');
+		create view moods as select '{glad}'::mood[] as m`)
+	var listed []connectors.Definition
+	list := func() string {
+		req := connectors.TablesRequest{Matches: func(connectors.TableName) bool { return true }}
+		var err error
+		if _, listed, err = (postgres.Database{URL: db.URL}).Definitions(t.Context(), req, listed); err != nil {
+			t.Fatal(err)
+		}
+		return fmt.Sprintf("%#v", listed[20:])
+	}
+	before := list()
+	if last := listed[19]; last.Path != nil || strings.Count(before, "glad") != 2 {
+		t.Errorf("the limit must apply only to the role that exceeds it: %s, %s", last.Problem, before)
+	}
+	db.Exec("create type pg_temp.noise as enum ('a')")
+	if after := list(); after != before {
+		t.Errorf("a temporary type has changed %s to %s", before, after)
+	}
+	db.Exec("alter type mood rename value 'glad' to 'happy'")
+	if after := list(); strings.Count(after, "happy") != 2 {
+		t.Errorf("a label is outdated in %s", after)
+	}
 }
