@@ -276,15 +276,24 @@ func (l *definitionLister) deparse(ctx context.Context, objects []listedDefiniti
 	return err
 }
 
-// deniedQuery returns the relations that each role in $1 cannot read in full.
+// deniedQuery returns the relations that each role in $1 cannot read in full. A view with security_invoker
+// lends no privileges, so it is denied if one of its inputs is.
 const deniedQuery = `
-select json_build_object('owner', rolname, 'schema', nspname, 'table', relname)::text
-from pg_roles r, pg_class c join pg_namespace n on n.oid = relnamespace
-where rolname = any ($1::text[]) and not rolsuper and c.oid >= ` + firstUserOID + ` and nspname !~ '^pg_'
-	and relkind in ('r', 'p', 'v', 'm') and not relispartition
-	and (not has_table_privilege(r.oid, c.oid, 'select') or not has_schema_privilege(r.oid, n.oid, 'usage')
-		or relrowsecurity and not rolbypassrls and (relforcerowsecurity or not pg_has_role(r.oid, relowner, 'usage')))
-order by c.oid`
+with recursive denied(owner, id) as (
+	select rolname, c.oid from pg_roles r, pg_class c
+	where rolname = any ($1::text[]) and not rolsuper and c.oid >= ` + firstUserOID + ` and relpersistence <> 't'
+		and relkind in ('r', 'p', 'v', 'm') and not relispartition
+		and (not has_table_privilege(r.oid, c.oid, 'select') or not has_schema_privilege(r.oid, relnamespace, 'usage')
+			or relrowsecurity and not rolbypassrls and (relforcerowsecurity or not pg_has_role(r.oid, relowner, 'usage')))
+	union
+	select owner, v.oid from denied
+		join pg_depend on refclassid = 'pg_class'::regclass and refobjid = id and classid = 'pg_rewrite'::regclass
+		join pg_rewrite w on w.oid = objid join pg_class v on v.oid = ev_class and relpersistence <> 't'
+	where (select option_value::bool from pg_options_to_table(reloptions) where option_name = 'security_invoker')
+)
+select json_build_object('owner', owner, 'schema', nspname, 'table', relname)::text
+from denied join pg_class c on c.oid = id join pg_namespace n on n.oid = relnamespace
+order by id`
 
 func (l *definitionLister) defaults(ctx context.Context, all []connectors.Definition) (connectors.Defaults, error) {
 	d := connectors.Defaults{SearchPath: pathOf(l.db).schemas, Denied: map[string][]connectors.TableName{}}

@@ -19,7 +19,7 @@ type MaintainedFunc func(plan.MirrorDefinition) (binder.Entry, error)
 // Databases holds the definitions that the text of a statement can use. The zero value has none.
 type Databases struct {
 	Mirrors    []plan.Mirror
-	Path       []string // the search path; nil: that of each database
+	Path       []string // the search path of a client; nil for a script, which uses that of each database
 	Edition    plan.Edition
 	Read       ReadFunc
 	Maintained MaintainedFunc // may be nil
@@ -27,6 +27,7 @@ type Databases struct {
 
 func (d Databases) scopeIn(m plan.Mirror) scope {
 	s := scope{mirror: m, read: d.Read, maintained: d.Maintained, path: d.Path, edition: d.Edition}
+	s.isOfClient = d.Path != nil
 	if s.path == nil {
 		s.path = m.SearchPath
 	}

@@ -26,17 +26,26 @@ type scope struct {
 	path       []string
 	edition    plan.Edition
 	owners     []string // all of them must be allowed to read a relation
+	callers    []string // the owners of the enclosing functions and materialized view
+	author     string   // the owner of the text, if that is a definition
+	isOfClient bool     // the text is the statement of a client
 }
 
 // inside returns the scope of a definition's text.
 func (s scope) inside(d plan.MirrorDefinition) scope {
 	s.edition = plan.CurrentNames
+	s.author, s.isOfClient = d.Owner, false
+	if d.Kind == connectors.MaterializedDefinition { // The database refreshes it as its owner.
+		s.callers = []string{d.Owner}
+	}
 	if d.Kind != connectors.FunctionDefinition {
-		// The server has qualified all names. A view lends the privileges of its owner to its readers.
+		// The server has qualified all names. A view lends the privileges of its owner to its readers,
+		// but not to the functions that it calls.
 		s.path, s.owners = nil, []string{d.Owner}
 		return s
 	}
-	s.owners = append(slices.Clip(s.owners), d.Owner)
+	s.callers = append(slices.Clip(s.callers), d.Owner)
+	s.owners = slices.Compact(slices.Sorted(slices.Values(slices.Concat(s.owners, s.callers))))
 	if d.Path != nil {
 		s.path = d.Path
 	} else if len(s.path) == 0 || slices.Equal(s.path, []string{"pg_catalog"}) { // The caller has been deparsed.
@@ -134,7 +143,15 @@ func (s scope) DatabaseFunctions(name parser.FunctionName) (overloads []*binder.
 		found = newer
 	}
 	schemaOf := map[string]string{} // by signature
+	owners := ownersBySchema(found)
 	for _, d := range found {
+		rivals := owners[d.Schema]
+		isContested := !s.isOfClient && len(rivals) > 1 && !s.trusts(d.Owner)
+		if isContested && slices.ContainsFunc(rivals, s.trusts) {
+			continue
+		} else if isContested {
+			d.Problem = fmt.Sprintf("its overloads belong to the roles %q, which may not read all tables", rivals)
+		}
 		if isBuiltIn && name.Schema == "" && len(s.mirror.Denied[d.Owner]) > 0 {
 			continue // Any role could otherwise change what lower or sum returns; see CVE-2018-1058.
 		}
@@ -145,6 +162,20 @@ func (s scope) DatabaseFunctions(name parser.FunctionName) (overloads []*binder.
 		}
 	}
 	return overloads
+}
+
+// trusts reports whether a role may overload the functions of others. Each start resolves the calls in
+// definitions and in the script again, so a new overload would change their results.
+func (s scope) trusts(role string) bool { return role == s.author || len(s.mirror.Denied[role]) == 0 }
+
+func ownersBySchema(all []plan.MirrorDefinition) map[string][]string {
+	owners := map[string][]string{}
+	for _, d := range all {
+		if !slices.Contains(owners[d.Schema], d.Owner) {
+			owners[d.Schema] = append(owners[d.Schema], d.Owner)
+		}
+	}
+	return owners
 }
 
 // function parses a function. One that cannot be used keeps its parameters, so that its calls fail
@@ -208,12 +239,30 @@ func (s scope) defineType(d plan.MirrorDefinition, budget *int) (*parser.UserTyp
 			return nil, err
 		}
 	}
+	if err := checkConstraints(d.SQL, c.Checks); err != nil {
+		return nil, err
+	}
 	var defined parser.UserTypes
 	err = defined.Define(d.SQL, c)
 	for _, name := range parser.NodesOf[*parser.TypeName](c) {
 		name.Span = parser.Span{} // A cast lowers the base type as part of another text.
 	}
 	return defined.Lookup(c.Name), err
+}
+
+// checkConstraints bounds the size of a domain's constraints, which are expanded outside of the binder and
+// its limits. A cast to a domain repeats its operand for each VALUE, so nested casts grow exponentially.
+func checkConstraints(source string, checks []parser.Expr) error {
+	lowering := parser.Lowering{Source: source} // Its limit applies to all constraints together.
+	for _, check := range checks {
+		if slices.ContainsFunc(parser.UserTypesIn(check), (*parser.UserType).IsDomain) {
+			return problem(sqlstate.Unsupported, "its constraint casts to another domain")
+		}
+		if _, err := lowering.Lower(check); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // parse returns the tree of a definition, within the limits for the statement of a client.

@@ -178,7 +178,17 @@ func testRefusedDefinitions(t *testing.T, server *servertest.Postgres) {
 		create view custom as select id = name as same from users;
 		create table oracle.hidden (id int);
 		create view outside as table oracle.hidden;
+		create view invoker with (security_invoker) as table orders;
+		create view summed as select total();
+		grant select on invoker, summed to public;
+		create function same(anyelement) returns anyelement language sql as 'select $1';
+		create view honest as select same(1);
 		create role mallory; grant create on schema public to mallory; set role mallory;
+		create function same(int) returns int return 666;
+		create view borrowed as table invoker;
+		create function relayed() returns bigint security definer return (table summed);
+		create domain positive as int check (value > 0);
+		create domain nested as int check (value::positive > 0);
 		set check_function_bodies = off;
 		create view stolen as select cents from orders;
 		create function through() returns bigint security definer return total();
@@ -199,6 +209,9 @@ func testRefusedDefinitions(t *testing.T, server *servertest.Postgres) {
 		"table outside":     "it reads oracle.hidden, which is not among the tables",
 		"table stolen":      `public.orders for the role "mallory"`,
 		"select through()":  `public.orders for the role "mallory"`,
+		"table borrowed":    `public.invoker for the role "mallory"`,
+		"select relayed()":  `public.orders for the role "mallory"`,
+		"select 1::nested":  "casts to another domain",
 		"select file()":     "it names a file",
 		"select of_job()":   "it reads meters.script",
 		"select forever(1)": "calls itself",
@@ -206,7 +219,8 @@ func testRefusedDefinitions(t *testing.T, server *servertest.Postgres) {
 		r.expectError(query, phrase)
 		r.expectError("create materialized view meters.v as "+query, phrase)
 	}
-	r.expect("select viewname from pg_views where schemaname = 'public'", "")
+	r.expect("select viewname from pg_views where schemaname = 'public'", "honest invoker summed")
+	r.expect("table honest", "1")
 	r.expectError("select total()", "there is no function", "meters.script")
 
 	r.from.Exec("create or replace function looped(n int) returns int return n; grant select on orders to mallory")
