@@ -15,6 +15,12 @@ func (m *Mirror) Admit(listed []connectors.Definition) (admitted []plan.MirrorDe
 		if isExcluded || (d.IsRelation() && !m.Matches(connectors.TableName{Schema: d.Schema, Table: d.Name})) {
 			continue
 		}
+		for _, column := range d.Columns {
+			if m.patternFor(connectors.TableName{Schema: d.Schema, Table: d.Name}, column) != "" {
+				d.Problem = "the mirror excludes its column " + column
+				d.SQL, d.Version = "", "" // The next listing reads it again, since the patterns may change.
+			}
+		}
 		admitted = append(admitted, plan.MirrorDefinition{Definition: d})
 	}
 	return admitted

@@ -35,7 +35,7 @@ func newTwins(t *testing.T, server *servertest.Postgres, setup string) *twins {
 		insert into users values (1, 'Ann', 'swordfish'), (2, 'Bob', 'swordfish');` + setup)
 	// Without discoveries, only a reader or a start can notice a migration.
 	r.mirror = "create mirror db from (" + r.source() + `)
-		with (exclude = array['*.users.password', 'oracle.*'], discover_every = '1h');`
+		with (exclude = array['*.*.password', 'oracle.*'], discover_every = '1h');`
 	r.define(t, func() string { return r.mirror })
 	r.more = "set client_views = true; create materialized view script as select count(*) from users;"
 	r.run()
@@ -169,7 +169,8 @@ func testRefusedDefinitions(t *testing.T, server *servertest.Postgres) {
 	r := newTwins(t, server, `
 		create function looped(n int) returns int language plpgsql as 'begin loop return n; end loop; end';
 		create view calls as select looped(id) from orders;
-		create view logins as table users;
+		create view logins as select password as word from users;
+		create view derived as select md5(name) as password from users;
 		create view mine as select id from users where name = current_setting('app.user');
 		create materialized view stored as table orders;
 		create function total() returns bigint return (select sum(cents) from orders);
@@ -203,6 +204,7 @@ func testRefusedDefinitions(t *testing.T, server *servertest.Postgres) {
 	for query, phrase := range map[string]string{
 		"table calls":       "function public.looped cannot be used: it is written in PL/pgSQL. Rewrite it",
 		"table logins":      "view public.logins cannot be used",
+		"table derived":     "the mirror excludes its column password",
 		"table custom":      "the operator public.= belongs",
 		"table mine":        "a view has no session",
 		"table stored":      "CREATE MATERIALIZED VIEW",
