@@ -103,8 +103,8 @@ func (t DirectTable) read(ctx context.Context, env connectors.Env, columns *arro
 	return ctx.Err()
 }
 
-// isAsListed reports whether some columns still have their types, and cannot be excluded ones that
-// have taken their names.
+// isAsListed reports whether some columns still have their types, and cannot be renamed or excluded
+// ones that have taken their names.
 func (t DirectTable) isAsListed(described, columns *arrow.Schema) bool {
 	hasSecrets := slices.ContainsFunc(t.Listing.Tables, func(t plan.MirrorTable) bool { return len(t.Excluded) > 0 })
 	ids, now := connectors.IdentityOf(described), batch.NormalizeSchema(described)
@@ -114,7 +114,8 @@ func (t DirectTable) isAsListed(described, columns *arrow.Schema) bool {
 			return false
 		}
 		id, hasID := ids.IDOf(f.Name)
-		if listed, _ := t.Table.ColumnWithID(id); hasSecrets && hasID && listed != f.Name {
+		listed, isListed := t.Table.ColumnWithID(id)
+		if hasID && listed != f.Name && (isListed || hasSecrets) {
 			return false
 		}
 	}

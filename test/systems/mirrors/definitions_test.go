@@ -95,6 +95,7 @@ func TestDefinitionsOfTheDatabase(t *testing.T) {
 	t.Run("refusals", func(t *testing.T) { testRefusedDefinitions(t, server) })
 	t.Run("renames", func(t *testing.T) { testRenamesAtTheSource(t, server) })
 	t.Run("limits", func(t *testing.T) { testLimitsOfDefinitions(t, server) })
+	t.Run("exchanged columns", func(t *testing.T) { testDirectReadOfExchangedColumns(t, server) })
 	t.Run("direct reads", func(t *testing.T) { testDirectReads(t, server) })
 }
 
@@ -317,4 +318,11 @@ func testLimitsOfDefinitions(t *testing.T, server *servertest.Postgres) {
 	if after := list(); strings.Count(after, "happy") != 2 {
 		t.Errorf("a label is outdated in %s", after)
 	}
+}
+
+func testDirectReadOfExchangedColumns(t *testing.T, server *servertest.Postgres) {
+	r := newTwins(t, server, "alter table users drop password")
+	r.connectServer()
+	r.from.Exec("alter table orders rename who to x; alter table orders rename cents to who")
+	r.expectError("select who from orders", "has changed")
 }
