@@ -71,14 +71,18 @@ func (m mentionRecorder) readForDefinition(target plan.Target) (binder.Entry, er
 }
 
 // withNamesOf gives the columns of a mirrored table the names that they have in an edition.
-func (c *compiler) withNamesOf(e plan.Edition, entry binder.Entry) binder.Entry {
+func (c catalog) withNamesOf(e plan.Edition, entry binder.Entry) binder.Entry {
 	source := c.sources[entry.Table]
 	if source == nil {
 		return entry
 	}
 	spec := source.reference.Mirrored
 	if t, ok := c.listings().MirrorOf(spec.Name).Table(spec.Schema, spec.Table); ok {
-		entry.Names = sourcedb.ColumnNames(t, e, entry.Table.Schema, connectors.IdentityOf(source.described))
+		current := sourcedb.CurrentColumns(t, entry.Table.Schema, connectors.IdentityOf(source.described))
+		entry.Names = t.ColumnsIn(e, current)
+		if c.author().client.IsPlainView() {
+			entry.Names = clientview.OriginalColumns(t, e, current)
+		}
 	}
 	return entry
 }

@@ -40,13 +40,14 @@ type Job struct {
 
 // Change is the effect of a request on the script.
 type Change struct {
-	Script  plan.Script
-	Touched []string   // the views whose statements have changed, or that are built again
-	Built   []string   // those of them that the request has created, replaced or indexed
-	Awaited []string   // Built, and the views that the request would have created if they did not exist
-	Retried []string   // the views that are built again even if their query is unchanged
-	Notices [][]string // for each statement
-	Renames bool       // a view has another name, which the undos of earlier requests do not know
+	Script   plan.Script
+	Touched  []string   // the views whose statements have changed, or that are built again
+	Built    []string   // those of them that the request has created, replaced or indexed
+	Awaited  []string   // Built, and the views that the request would have created if they did not exist
+	Retried  []string   // the views that are built again even if their query is unchanged
+	Notices  [][]string // for each statement
+	Renames  bool       // a view has another name, which the undos of earlier requests do not know
+	MayWiden bool       // a replaced view would gain any columns that the next listing of a mirror finds
 }
 
 // Apply returns the script after a request. It does no I/O, and binds no query. The error is a *plan.Refusal.
@@ -233,8 +234,15 @@ func (e *editor) replaceView(i int, s plan.Statement, c *parser.CreateView, read
 	old, failure := e.Script[i], e.failureOf(s.Client.View)
 	was, is := old.Client, s.Client
 	isSame := old.Text == s.Text && was.Zone == is.Zone && was.Follows == is.Follows && readsSame
+	widens := false
+	if len(parser.NodesOf[*parser.Star](c.Query)) > 0 {
+		for _, t := range e.fixedInputs(old) {
+			e.MayWiden = true
+			widens = widens || slices.Contains(OriginalColumns(t, was.Edition, t.Columns), "")
+		}
+	}
 	isOutdated := failure != nil || e.omitsColumns(s.View) || (old.IsPlainView() && !e.isDescribed(is.View))
-	if isSame && !isOutdated && !e.Stored.HasNewNames(was.Edition) {
+	if isSame && !widens && !isOutdated && !e.Stored.HasNewNames(was.Edition) {
 		return false, nil
 	}
 	if failure.GetLosesInput() && !e.request.AllowStateLoss {
@@ -251,7 +259,7 @@ func (e *editor) replaceView(i int, s plan.Statement, c *parser.CreateView, read
 		e.forgetBuilds([]string{is.View})
 	}
 	if s.IsPlainView() {
-		return true, e.rebuildReaders(s, c.Name[0].Start)
+		return true, e.rebuildReaders(s, c.Name[0].Start, widens)
 	}
 	return true, nil
 }
@@ -263,7 +271,8 @@ func (e *editor) isDescribed(view string) bool {
 }
 
 // rebuildReaders makes the request wait for the materialized readers of a replaced plain view.
-func (e *editor) rebuildReaders(s plan.Statement, at int) *plan.Refusal {
+// If that widens, they must be built again, or they would keep the earlier columns of its tables.
+func (e *editor) rebuildReaders(s plan.Statement, at int, widens bool) *plan.Refusal {
 	view := s.Client.View
 	inputs := slices.Collect(maps.Values(s.Client.Bound.Targets()))
 	for _, reader := range append(e.readersOf([]string{view}), view) {
@@ -274,7 +283,9 @@ func (e *editor) rebuildReaders(s plan.Statement, at int) *plan.Refusal {
 			continue
 		}
 		addTo(&e.Awaited, reader)
-		if failure := e.failureOf(reader); failure != nil && !failure.LosesInput && failure.Cause != pb.Rejection_UNBOUND {
+		failure := e.failureOf(reader)
+		mayRecover := failure != nil && !failure.LosesInput && failure.Cause != pb.Rejection_UNBOUND
+		if mayRecover || (widens && failure == nil) {
 			addTo(&e.Retried, reader)
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot/connectors/rowhash"
+	"github.com/sabot-stream/sabot/internal/control/clientview"
 	"github.com/sabot-stream/sabot/internal/parser"
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/plan/mirror"
@@ -40,6 +41,7 @@ type relation struct {
 	columns []string // that its statement lists
 	clock   time.Duration
 	edition plan.Edition
+	isPlain bool // it is the plain view of a client
 	bound   map[plan.NameList]plan.Target
 }
 
@@ -153,6 +155,7 @@ func (q *viewQuery) describeOwn(r *relation) error {
 	for _, s := range q.plan.Script {
 		if s.IsFromClient() && s.Client.View == r.name && s.Query != "" {
 			r.edition, r.bound = s.Client.Edition, q.plan.TargetsOf(s.Client)
+			r.isPlain = s.IsPlainView()
 			return r.parse(s.Text)
 		}
 	}
@@ -231,7 +234,7 @@ func (q *viewQuery) restate(db rowhash.Querier, now time.Time) (rowhash.Query, e
 	for _, r := range q.views {
 		at := now.Add(-time.Duration(now.UnixNano()) % max(1, r.clock))
 		restated, err := parser.Restate(r.text, r.query, at, func(name []parser.Ident) string {
-			return q.relations[r.bound[parser.Spelling(name)]].sql(db, r.edition)
+			return q.relations[r.bound[parser.Spelling(name)]].sql(db, r)
 		})
 		if err == nil {
 			err = checkCalls(r.query, restated)
@@ -302,19 +305,25 @@ func readsZone(c *parser.Call) bool {
 
 func (r *relation) alias() string { return fmt.Sprintf(`"sabot %d"`, r.index) }
 
-// sql returns an item of FROM whose columns have the names of an edition.
-func (r *relation) sql(db rowhash.Querier, e plan.Edition) string {
-	names := r.listed.ColumnsIn(e, r.listed.Columns)
+// sql returns an item of FROM with the columns that a view sees.
+func (r *relation) sql(db rowhash.Querier, reader *relation) string {
+	names := r.listed.ColumnsIn(reader.edition, r.listed.Columns)
+	if reader.isPlain || r.query != nil {
+		names = clientview.OriginalColumns(r.listed, reader.edition, r.listed.Columns)
+	}
 	if r.query == nil {
 		return db.TableSQL(r.index, names)
 	}
 	if slices.Equal(names, r.listed.Columns) {
 		return r.alias()
 	}
-	for i := range names {
-		names[i] = cmp.Or(names[i], r.listed.Columns[i])
+	var items []string
+	for i, name := range names {
+		if name != "" {
+			items = append(items, parser.QuoteName(r.listed.Columns[i])+" as "+parser.QuoteName(name))
+		}
 	}
-	return fmt.Sprintf("(select * from %s v (%s))", r.alias(), quoteAll(names))
+	return fmt.Sprintf("(select %s from %s)", strings.Join(items, ", "), r.alias())
 }
 
 func quoteAll(names []string) string {

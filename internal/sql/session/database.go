@@ -167,7 +167,8 @@ func (v insideView) Relation(name []parser.Ident) (binder.Entry, error) {
 		return binder.Entry{View: cmp.Or(v.own.View(target), entry.View)}, nil
 	}
 	t, _ := (&plan.Plan{Mirrors: v.own.Mirrors}).MirrorOf(target.Mirror).Table(target.Schema, target.Name)
-	entry.Names = sourcedb.ColumnNames(t, v.own.Edition, entry.Table.Schema, connectors.Identity{})
+	current := sourcedb.CurrentColumns(t, entry.Table.Schema, connectors.Identity{})
+	entry.Names = clientview.OriginalColumns(t, v.own.Edition, current)
 	return entry, nil
 }
 

@@ -79,7 +79,7 @@ func (x *execution) submit(ctx context.Context, job storedJob, e *jobEdit) (clie
 	defer cancel()
 	change, isCertain, err := x.try(ctx, job, e)
 	hasStar := func(view string) bool { return clientview.StarsOf(job.plan, view) != nil }
-	if err == nil && isCertain && slices.ContainsFunc(change.Awaited, hasStar) {
+	if err == nil && isCertain && (change.MayWiden || slices.ContainsFunc(change.Awaited, hasStar)) {
 		// An unchanged SELECT * must gain the columns of a migration that the job has yet to notice.
 		if x.syncJob(ctx, e.job, fresh.Options{Edit: true}) == nil { // otherwise the last commit is all that is known
 			if job, err = x.newestJob(ctx, e.job); err == nil {

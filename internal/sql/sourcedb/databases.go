@@ -1,9 +1,10 @@
 package sourcedb
 
 import (
-	"cmp"
 	"slices"
+	"strings"
 
+	"github.com/sabot-stream/sabot/internal/control/clientview"
 	"github.com/sabot-stream/sabot/internal/parser"
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/sql/binder"
@@ -41,9 +42,22 @@ func (d Databases) View(t plan.Target) *binder.View {
 	if !found {
 		return nil
 	}
+	names := clientview.OriginalColumns(view.AsTable(), d.Edition, view.Columns)
+	var kept []string
+	for i, name := range names {
+		if name != "" {
+			kept = append(kept, parser.QuoteName(view.Columns[i]))
+		}
+	}
+	if len(kept) < len(names) {
+		view.SQL = "SELECT " + strings.Join(kept, ", ") + " FROM (" + view.SQL + ") v"
+	}
 	inlined := d.scopeIn(m).view(view)
-	for i, name := range view.AsTable().ColumnsIn(d.Edition, view.Columns) {
-		id := plan.Identifier{Name: cmp.Or(name, view.Columns[i]), Quoted: true}
+	for _, name := range names {
+		if name == "" {
+			continue
+		}
+		id := plan.Identifier{Name: name, Quoted: true}
 		inlined.Columns = append(inlined.Columns, parser.Ident{Identifier: id})
 	}
 	return inlined

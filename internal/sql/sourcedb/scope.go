@@ -296,8 +296,8 @@ func problem(state sqlstate.Code, format string, args ...any) error {
 	return &parser.Error{State: state, Message: fmt.Sprintf(format, args...)}
 }
 
-// ColumnNames returns binder.Entry.Names for an edition. The schema may predate a migration.
-func ColumnNames(t plan.MirrorTable, e plan.Edition, schema *arrow.Schema, ids connectors.Identity) []string {
+// CurrentColumns returns the names that the columns of a schema have now. It may predate a migration.
+func CurrentColumns(t plan.MirrorTable, schema *arrow.Schema, ids connectors.Identity) []string {
 	var current []string
 	for _, f := range schema.Fields() {
 		id, _ := ids.IDOf(f.Name)
@@ -307,5 +307,5 @@ func ColumnNames(t plan.MirrorTable, e plan.Edition, schema *arrow.Schema, ids c
 		}
 		current = append(current, name)
 	}
-	return t.ColumnsIn(e, current)
+	return current
 }

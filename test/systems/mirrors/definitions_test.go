@@ -96,6 +96,7 @@ func TestDefinitionsOfTheDatabase(t *testing.T) {
 	t.Run("renames", func(t *testing.T) { testRenamesAtTheSource(t, server) })
 	t.Run("limits", func(t *testing.T) { testLimitsOfDefinitions(t, server) })
 	t.Run("exchanged columns", func(t *testing.T) { testDirectReadOfExchangedColumns(t, server) })
+	t.Run("added columns", func(t *testing.T) { testAddedColumns(t, server) })
 	t.Run("direct reads", func(t *testing.T) { testDirectReads(t, server) })
 }
 
@@ -261,6 +262,13 @@ func testRenamesAtTheSource(t *testing.T, server *servertest.Postgres) {
 	r.start()
 	r.awaitEqual()
 	r.expect("table meters.plain", r.oracle("table oracle.plain"))
+
+	r.job.Kill()
+	r.from.Exec(`alter table moved.sales rename who to x; alter table moved.sales rename amount to who;
+		alter table moved.sales rename x to amount; alter table moved.sales add extra int;
+		update moved.sales set who = who + 1`)
+	r.start()
+	r.awaitEqual()
 }
 
 func testDirectReads(t *testing.T, server *servertest.Postgres) {
@@ -325,4 +333,29 @@ func testDirectReadOfExchangedColumns(t *testing.T, server *servertest.Postgres)
 	r.connectServer()
 	r.from.Exec("alter table orders rename who to x; alter table orders rename cents to who")
 	r.expectError("select who from orders", "has changed")
+}
+
+func testAddedColumns(t *testing.T, server *servertest.Postgres) {
+	r := newTwins(t, server, "create view buyers as select who from orders")
+	const plain = "create or replace view meters.plain as select * from users natural join orders"
+	r.send(plain)
+	r.from.Exec(strings.Replace(plain, "meters", "oracle", 1), "set search_path = public, oracle")
+	r.create("select distinct * from buyers", "select count(*) from plain")
+	r.run()
+	r.from.Exec(`alter table users add who int default 1; update users set who = id;
+		create or replace view buyers as select who, id from orders`)
+	r.start()
+	r.create("select id, name from plain")
+	r.awaitEqual()
+	r.expect("select id from plain", "1 2")
+
+	r.send(plain)
+	r.expect("select id from plain", "1")
+	r.expect("set max_staleness = 0; table meters.v1", "1")
+	r.expect("set max_staleness = 0; table meters.v2", "1,Ann")
+	// The job has not listed this column yet.
+	r.from.Exec("alter table orders add note text default 'new'")
+	r.send(plain)
+	r.connectServer()
+	r.expect("select note from plain", "new")
 }
