@@ -27,7 +27,7 @@ type catalog struct {
 	*compiler
 	revision  int
 	follows   map[string]int // as in plan.Query
-	within    *relation      // the plain view whose names are being bound; nil for those of the statement
+	within    *relation      // the plain view whose names are being bound; nil outside a plain view
 	now       time.Time      // as in binder.Env
 	columnsOf *tableSource   // the table whose computed columns are being bound, or nil
 }
@@ -180,7 +180,7 @@ func (s *tableSource) isStoredIn(stored plan.StoredTable, columns []string, exte
 	for _, column := range columns {
 		for _, name := range s.definition(column).Columns() {
 			has, ok := stored.Columns.FieldsByName(name)
-			if ok && slices.Contains(renamed, name) { // The stored values are those of another column.
+			if ok && slices.Contains(renamed, name) { // The stored values belong to another column.
 				return false
 			}
 			if !ok && (!extends || stored.Source == nil) {

@@ -21,7 +21,7 @@ import (
 // listings returns a plan that has only the mirrors of this start.
 func (c *compiler) listings() *plan.Plan { return &plan.Plan{Mirrors: c.Mirrors} }
 
-// edition returns the names that the text of r sees. A script is deployed with the current ones.
+// edition returns the names that the text of r sees. A script is deployed with the current names.
 func (r *relation) edition() plan.Edition {
 	if r.client.IsFromClient() {
 		return r.client.Client.Edition

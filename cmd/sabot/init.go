@@ -110,7 +110,8 @@ func (c initCmd) printFirstView(w io.Writer, database *survey.Survey) error {
 	fmt.Fprintf(w, "    %s\n\nIn another terminal, list the tables and create a view:\n\n    %s\n", scaffold.RunAndServe,
 		strings.Join(scaffold.FirstSteps(job, database), "\n    "))
 	if len(database.UsableViews()) > 0 {
-		fmt.Fprintf(w, "\nCreate the database's materialized views, from the project's folder:\n\n    %s\n", scaffold.CreateViews)
+		fmt.Fprintf(w, "\nCreate the database's materialized views, from the project's folder:\n\n    %s\n",
+			scaffold.CreateViews)
 	}
 	_, err = fmt.Fprintln(w, "\nREADME.md says how to deploy the job.")
 	return err

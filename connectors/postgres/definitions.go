@@ -247,7 +247,7 @@ func (l *definitionLister) listObjects(ctx context.Context) ([]listedDefinition,
 	}), err
 }
 
-// deparse adds the text of some objects to known. It bisects them to skip those that the server refuses.
+// deparse adds the text of some objects to known. It bisects them to skip any that the server refuses.
 func (l *definitionLister) deparse(ctx context.Context, objects []listedDefinition,
 	known map[string]connectors.Definition) error {
 	if len(objects) == 0 || wall.Now().After(l.deadline) {

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// Restated is an untrusted query, written anew for Postgres. Its tokens are separated by spaces and
+// Restated is an untrusted query, rewritten for Postgres. Its tokens are separated by spaces and
 // quoted in the plainest way, and it has no comments, so both scanners find the same tokens.
 //
 // If only pg_catalog is on the search path, the lists have all other objects that it can name.
@@ -26,7 +26,7 @@ func enclose(quote, s string) string {
 	return quote + strings.ReplaceAll(s, quote, quote+quote) + quote
 }
 
-// Restate writes a query of the source anew. The function relation returns the SQL that replaces the
+// Restate rewrites a query of the source. The function relation returns the SQL that replaces the
 // name of a table or view, and now replaces the clock.
 func Restate(source string, q *Query, now time.Time, relation func([]Ident) string) (r Restated, err error) {
 	defer Catch(&err)

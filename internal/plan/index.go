@@ -9,7 +9,7 @@ func (p *Plan) IndexInputs(index *Node) (backfill, view *Node) {
 	return backfill, p.Nodes[backfill.Inputs[0]]
 }
 
-// UniqueSpec describes a node of KindUnique. The key of its input is that of the index.
+// UniqueSpec describes a node of KindUnique. Its input is keyed by the index's columns.
 type UniqueSpec struct{}
 
 // UniqueCheckOf returns the node of KindUnique before an index, or nil if the index is not unique.

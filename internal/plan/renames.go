@@ -35,7 +35,7 @@ func (f FormerNames) In(e Edition, schema, name string) (string, string) {
 	return schema, name
 }
 
-// Editions returns those of the statements of clients, including any that an undo may restore.
+// Editions returns the editions of client statements, including any that an undo may restore.
 func (p *Plan) Editions() (sorted []Edition) {
 	statements := p.Script.OfClients()
 	for _, undo := range p.Undos {

@@ -63,7 +63,7 @@ type Summary struct {
 	CommittedAt    string         `json:"committed_at"`
 	FinishedAt     *string        `json:"finished_at"`
 	RowsPublished  int64          `json:"rows_published"` // rows passed to committed sinks
-	Sinks          int            `json:"sinks"`          // excludes those of mirrors
+	Sinks          int            `json:"sinks"`          // excludes mirrored tables
 	EventTime      bool           `json:"event_time"`     // some rows have one
 	Views          int            `json:"views"`          // materialized ones
 	ViewChanges    int64          `json:"view_changes"`   // rows inserted into them or deleted

@@ -70,7 +70,7 @@ type trial struct {
 	outline *plan.Plan
 	listing plan.Mirror
 	columns map[string]*arrow.Schema // by the location of a table
-	views   []*View                  // each follows those that it reads
+	views   []*View                  // in dependency order
 	inputs  map[*View][]*View
 	byID    map[string]*View
 }
@@ -203,7 +203,7 @@ func (t *trial) refusalsOf(ctx context.Context, r request.Request) (all []plan.R
 	return all, ctx.Err()
 }
 
-// oneLine keeps a text from ending a comment in SQL, or from controlling a terminal.
+// oneLine keeps a string from ending a comment in SQL, or from controlling a terminal.
 func oneLine(text string) string {
 	return strings.Join(strings.FieldsFunc(text, func(r rune) bool { return r == ' ' || !unicode.IsPrint(r) }), " ")
 }

@@ -22,7 +22,7 @@
 //
 // A view is compared with the result of its query in the database, in a snapshot that has exactly
 // the transactions of one checkpoint. So its differences need no confirmation. The query is
-// untrusted: parser.Restate writes it anew, and the connector checks the names in it.
+// untrusted: parser.Restate rewrites it, and the connector checks the names in it.
 //
 // # Invariants
 //

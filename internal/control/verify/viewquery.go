@@ -24,7 +24,7 @@ type viewQuery struct {
 	node          *plan.Node
 
 	relations map[plan.Target]*relation
-	views     []*relation // each follows those that it reads, so the root is last
+	views     []*relation // in dependency order, so the root is last
 	tables    []rowhash.QueriedTable
 	// doubt says why the view may differ from the database's result although both are right. It may be empty.
 	doubt string

@@ -122,7 +122,7 @@ type renamer struct {
 	next     plan.Edition
 }
 
-// formerNames returns those of an object that continues before[k], or that is new if k is -1.
+// formerNames returns the earlier names of the successor of before[k]. k is -1 for a new object.
 func (r renamer) formerNames(before []object, k int, now object) (kept plan.FormerNames) {
 	var was object
 	if k >= 0 {

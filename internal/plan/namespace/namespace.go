@@ -209,7 +209,7 @@ func (c *Catalog) Resolve(s Scope, name []plan.Identifier) (*Relation, error) {
 	}
 	schema := name[len(name)-2]
 	if len(name) == 3 {
-		// The client's name for the database may be that of the mirror, so client views count too.
+		// The client's name for the database may equal the mirror's name, so client views count too.
 		isMeant := func(r *Relation) bool { return s.sees(r) && (r.Statement != nil || r.Target.Mirror == name[0].Name) }
 		if r, err := c.In(Scope{Sees: isMeant}, schema, id); r != nil || err != nil {
 			return r, err

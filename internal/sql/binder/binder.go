@@ -55,7 +55,7 @@ type View struct {
 	Query   *parser.Query
 	Columns []parser.Ident
 	Zone    string // the time zone of its literals; defaults to the session time zone
-	// Catalog resolves its names. It defaults to that of the statement.
+	// Catalog resolves its names. It defaults to the statement's catalog.
 	Catalog Catalog
 	Origin  Origin
 	Problem error // why a view with an origin cannot be read; Query is then nil

@@ -91,7 +91,8 @@ func (b *Binder) inCatalogOf(f *Function) (restore func()) {
 	return func() { b.env.Catalog = outer }
 }
 
-// is reports whether two functions have the same definition. Those of a database are parsed for each call.
+// is reports whether two functions have the same definition. A database's functions are parsed
+// for each call.
 func (f *Function) is(other *Function) bool {
 	return f == other || (f.Origin.ID != "" && f.Origin.ID == other.Origin.ID)
 }

@@ -55,8 +55,8 @@ type Relation struct {
 // Listing holds the objects that a user sees.
 type Listing struct {
 	Relations []Relation
-	Schemas   []string // may omit those of Relations
-	Databases []string // may omit that of the session
+	Schemas   []string // may omit the schemas of Relations
+	Databases []string // may omit the session's database
 	Path      []string // the search path, with the schemas that it implies
 }
 

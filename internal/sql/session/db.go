@@ -48,7 +48,7 @@ type Options struct {
 	// DefaultJob is the database of the sessions whose Database names no job. It may be empty.
 	DefaultJob string
 
-	// Mirrors are those of DefaultJob. Queries read the columns that the job does not store from their
+	// Mirrors belong to DefaultJob. Queries read the columns that the job does not store from their
 	// databases. The owner's CREATE MIRROR does the same for any job that has such a mirror.
 	Mirrors []*mirror.Mirror
 

@@ -161,7 +161,7 @@ func (l jobListing) targetsOf(r *namespace.Relation, query string) map[plan.Name
 	return targets
 }
 
-// tablesIn is parser.TablesOf for a text. It reports whether that is a query.
+// tablesIn is parser.TablesOf for a string. It reports whether the string is a query.
 func tablesIn(query string) ([]*parser.TableRef, bool) {
 	if trees, err := parser.ParseScript(query); err == nil && len(trees) == 1 {
 		if q, ok := trees[0].(*parser.Query); ok {

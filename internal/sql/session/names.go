@@ -185,7 +185,7 @@ func (x *execution) searchJobs(ctx context.Context, name []parser.Ident, open op
 		return bound.open(ctx, open)
 	}
 	if len(name) == 3 && name[0].Normalized() == x.Database && !x.isJob(ctx, x.Database) {
-		name = name[1:] // dropDatabaseNames misses that of REFRESH, for example
+		name = name[1:] // dropDatabaseNames misses the name in REFRESH, for example
 	}
 	switch {
 	case len(name) == 3:
@@ -240,7 +240,8 @@ func (x *execution) searchSchema(ctx context.Context, schema string, find finder
 }
 
 // searchAlongPath resolves a name without a schema.
-func (x *execution) searchAlongPath(ctx context.Context, name []parser.Ident, open opener) (found jobRelation, err error) {
+func (x *execution) searchAlongPath(ctx context.Context, name []parser.Ident, open opener) (
+	found jobRelation, err error) {
 	var jobs []string
 	for _, schema := range x.searchPath() {
 		find := func(c *published.Catalog) (*namespace.Relation, error) {

@@ -15,7 +15,7 @@ import (
 	"github.com/sabot-stream/sabot/sqljob"
 )
 
-// listRelations marks the relations that need no schema, which are those that \d shows.
+// listRelations marks the relations that need no schema. Only these appear in \d.
 const listRelations = `select nspname || '.' || relname || case when pg_table_is_visible(c.oid) then '*' else '' end
 	from pg_class c join pg_namespace n on n.oid = relnamespace
 	where relkind <> 'i' and nspname not in ('pg_catalog', 'information_schema') order by 1`

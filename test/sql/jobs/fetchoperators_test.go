@@ -99,7 +99,7 @@ func TestFetchAtWatermarks(t *testing.T) {
 				write(0, j.random.Perm(keys))
 				j.load()
 				write(1, j.random.Perm(keys)[:updates])
-				// Each input makes one pass over the state. Those of the self-join share a pass only if
+				// Each input makes one pass over the state. The self-join's inputs share a pass only if
 				// the first has all its rows by the time that the watermark of the second arrives.
 				inputs := float64(strings.Count(c.view, "events"))
 				j.want("small cache", j.invokeCold(smallCache, nil), 1.1*inputs, 60)
