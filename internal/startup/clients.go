@@ -195,7 +195,11 @@ func (e clientEdit) withRequests(outline *plan.Plan, a Attempt, intent Intent, l
 			continue
 		}
 		e.accept(r, change)
-		a.oneRequest = a.oneRequest || change.Renames
+		// The grants of a plain view's readers can be checked only after the job has bound its names.
+		lendsGrants := func(s plan.Statement) bool {
+			return s.Client.Request == r.ID && s.IsPlainView() && s.Client.Follows != ""
+		}
+		a.oneRequest = a.oneRequest || change.Renames || slices.ContainsFunc(e.script, lendsGrants)
 	}
 	return e
 }

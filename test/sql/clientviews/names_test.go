@@ -229,6 +229,15 @@ func TestPlainViewLendsNoGrants(t *testing.T) {
 	other.says(steal, "error 42501")
 	other.says("create view shop.mine as table direct", "error 42501")
 	trusted.want(steal+"; table shop.copied", "3")
+
+	// Two requests that wait for the same start.
+	s.stop()
+	trusted.says("reset max_staleness; create view shop.queued as table hr.pay", "warning")
+	other.says("reset max_staleness; create materialized view shop.stolen as table queued", "warning")
+	s.start()
+	c := s.connect()
+	c.want("create materialized view shop.last as select 1; table shop.queued", "3")
+	c.hasViews("copied last")
 }
 
 func TestDropHeedsAllOfItsNames(t *testing.T) {
