@@ -9,8 +9,8 @@ import (
 	"github.com/sabot-stream/sabot/connectors/rowhash"
 )
 
+// It cannot be parallel, because its open transaction delays the snapshots of all databases.
 func TestViewQueryIsConfined(t *testing.T) {
-	t.Parallel()
 	h := newHostile(t, server.Get(t))
 	h.asOwner(`create table t (id int primary key) partition by list (id); create table secret (id int);
 		create table part partition of t default with (autovacuum_enabled = false);
