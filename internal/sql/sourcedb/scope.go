@@ -143,14 +143,12 @@ func (s scope) DatabaseFunctions(name parser.FunctionName) (overloads []*binder.
 		found = newer
 	}
 	schemaOf := map[string]string{} // by signature
-	owners := ownersBySchema(found)
+	hasRivals := slices.ContainsFunc(found, func(d plan.MirrorDefinition) bool { return d.Owner != found[0].Owner })
 	for _, d := range found {
-		rivals := owners[d.Schema]
-		isContested := !s.isOfClient && len(rivals) > 1 && !s.trusts(d.Owner)
-		if isContested && slices.ContainsFunc(rivals, s.trusts) {
-			continue
-		} else if isContested {
-			d.Problem = fmt.Sprintf("its overloads belong to the roles %q, which may not read all tables", rivals)
+		// Postgres may or may not have bound the call to this overload, so ignoring it could be wrong too.
+		if hasRivals && !s.isOfClient && !s.trusts(d.Owner) {
+			d.Problem = fmt.Sprintf("it overloads the function of another role, and its owner %q may not read all tables",
+				d.Owner)
 		}
 		if isBuiltIn && name.Schema == "" && len(s.mirror.Denied[d.Owner]) > 0 {
 			continue // Any role could otherwise change what lower or sum returns; see CVE-2018-1058.
@@ -167,16 +165,6 @@ func (s scope) DatabaseFunctions(name parser.FunctionName) (overloads []*binder.
 // trusts reports whether a role may overload the functions of others. Each start resolves the calls in
 // definitions and in the script again, so a new overload would change their results.
 func (s scope) trusts(role string) bool { return role == s.author || len(s.mirror.Denied[role]) == 0 }
-
-func ownersBySchema(all []plan.MirrorDefinition) map[string][]string {
-	owners := map[string][]string{}
-	for _, d := range all {
-		if !slices.Contains(owners[d.Schema], d.Owner) {
-			owners[d.Schema] = append(owners[d.Schema], d.Owner)
-		}
-	}
-	return owners
-}
 
 // function parses a function. One that cannot be used keeps its parameters, so that its calls fail
 // instead of choosing another overload.

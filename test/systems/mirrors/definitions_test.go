@@ -208,6 +208,7 @@ func testRefusedDefinitions(t *testing.T, server *servertest.Postgres) {
 		"table logins":      "view public.logins cannot be used",
 		"table derived":     "the mirror excludes its column password",
 		"table custom":      "the operator public.= belongs",
+		"table honest":      "it overloads the function of another role",
 		"table mine":        "a view has no session",
 		"table stored":      "CREATE MATERIALIZED VIEW",
 		"table outside":     "it reads oracle.hidden, which is not among the tables",
@@ -223,13 +224,14 @@ func testRefusedDefinitions(t *testing.T, server *servertest.Postgres) {
 		r.expectError(query, phrase)
 		r.expectError("create materialized view meters.v as "+query, phrase)
 	}
-	r.expect("select viewname from pg_views where schemaname = 'public'", "honest invoker summed")
-	r.expect("table honest", "1")
+	r.expect("select viewname from pg_views where schemaname = 'public'", "invoker summed")
 	r.expectError("select total()", "there is no function", "meters.script")
 
 	r.from.Exec("create or replace function looped(n int) returns int return n; grant select on orders to mallory")
+	r.from.Exec("alter function same(int) rename to other")
 	r.send("create materialized view stored as table orders")
-	r.create("select count(*) from stored", "select variable(), coalesce(looped, cents) as n from calls, stolen")
+	r.create("select count(*) from stored, honest where same = 1",
+		"select variable(), coalesce(looped, cents) as n from calls, stolen")
 	r.awaitEqual()
 	r.expectError("table stolen", "there is no table or view", "meters.script")
 	r.expectError("table stolen", "there is no table or view", "meters/public.stolen")
