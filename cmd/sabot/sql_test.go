@@ -28,5 +28,5 @@ func TestRemedyForTheServersTimeout(t *testing.T) {
 	t.Chdir(t.TempDir())
 	const query = "select count(*) from generate_series(1, 54321)"
 	says(t, 1, []string{"sql", "--timeout=1ns", "-c", query}, "use sabot sql with a longer --timeout")
-	says(t, 0, []string{"sql", "--timeout=1h", "--csv", "-c", query}, "count\n54321")
+	says(t, 0, []string{"sql", "--timeout=1h", "--csv", "-c", query}, "count 54321")
 }
