@@ -111,7 +111,7 @@ type process struct {
 	page string
 }
 
-var address = regexp.MustCompile(`http://[^ ]+/(#\S+)?`)
+var address = regexp.MustCompile(`http://[^ #]+/(#\S+)?`)
 
 // start starts a program and waits until it says where its page is.
 func start(t *testing.T, dir, path string, args ...string) *process {
