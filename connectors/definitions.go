@@ -50,6 +50,11 @@ type Definition struct {
 	Parameters string   `json:"parameters,omitempty"` // of a function, as in its statement
 	Path       []string `json:"path,omitempty"`       // replaces the search path in the body of a function
 	Indexes    []string `json:"indexes,omitempty"`    // the statements for those of a materialized view
+
+	// IsBound means that the database has resolved the calls in SQL once, when it created the object.
+	// Calls then has the IDs of the chosen functions, unless they are built in or in an extension.
+	IsBound bool     `json:"is_bound,omitempty"`
+	Calls   []string `json:"calls,omitempty"`
 }
 
 // IsRelation reports whether the definition is a view, which may be materialized.

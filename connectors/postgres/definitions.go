@@ -52,9 +52,15 @@ func (d Database) Definitions(ctx context.Context, req connectors.TablesRequest,
 
 // definitionLister makes one listing.
 type definitionLister struct {
-	db       *pgx.Conn
-	matches  func(connectors.TableName) bool
-	deadline time.Time // for deparsing
+	db          *pgx.Conn
+	matches     func(connectors.TableName) bool
+	deadline    time.Time // for deparsing
+	incarnation string
+}
+
+// idOf returns connectors.Definition.ID. Each catalog has its own OIDs.
+func (l *definitionLister) idOf(kind connectors.DefinitionKind, oid int64) string {
+	return fmt.Sprintf("%s#%.1s%d", l.incarnation, kind, oid)
 }
 
 // listedDefinition is a row of definitionsQuery.
@@ -125,10 +131,18 @@ from unnest($1::text[], $2::bigint[]::oid[]) with ordinality u(kind, id, n), lat
 	else (
 		select json_build_object('sql', rtrim(pg_get_viewdef(id), ';'), 'columns',
 			(select json_agg(attname order by attnum) from pg_attribute where attrelid = id and relkind = 'v'), 'indexes',
-			(select json_agg(pg_get_indexdef(indexrelid) order by indexrelid) from pg_index where indrelid = id))
+			(select json_agg(pg_get_indexdef(indexrelid) order by indexrelid) from pg_index where indrelid = id),
+			'called', array(` + calledFunctions + ` and classid = 'pg_rewrite'::regclass
+				and objid = (select oid from pg_rewrite where ev_class = id and ev_type = '1') order by 1))
 		from pg_class where oid = id)
 	end::text offset 0) x(found)
 order by n`
+
+// calledFunctions begins a query for connectors.Definition.Calls.
+const calledFunctions = `
+select distinct refobjid::bigint from pg_depend d
+where refclassid = 'pg_proc'::regclass and refobjid >= ` + firstUserOID + `
+	and not exists (select from pg_depend e where e.classid = d.refclassid and e.objid = d.refobjid and e.deptype = 'e')`
 
 // deparseFunction omits the bodies that Sabot cannot compile.
 const deparseFunction = `
@@ -137,6 +151,8 @@ select json_build_object('parameters', pg_get_function_arguments(id), 'problem',
 		else concat('CREATE AGGREGATE ', quote_ident(proname), '(', pg_get_function_arguments(id), ') (SFUNC = ',
 			aggtransfn, ', STYPE = ', format_type(aggtranstype, null), ', INITCOND = ' || quote_literal(agginitval),
 			case when aggfinalfn::oid <> 0 then ', FINALFUNC = ' || aggfinalfn::text end, ')') end,
+	'called', case when prosqlbody is not null or prokind = 'a'
+		then array(` + calledFunctions + ` and classid = p.tableoid and objid = id order by 1) end,
 	'path', case when prosqlbody is not null then array['pg_catalog']
 		when prokind = 'a' then array(select nspname::text from pg_proc f join pg_namespace s on s.oid = f.pronamespace
 			where f.oid in (aggtransfn, aggfinalfn) order by f.oid <> aggtransfn)
@@ -154,6 +170,7 @@ where p.oid = id`
 type deparsed struct {
 	connectors.Definition
 	Labels []types.Label // of an enum, whose SQL is its name
+	Called []int64       // nil if the server resolves the calls each time, as in a body that is a string
 }
 
 func (l *definitionLister) list(ctx context.Context, earlier []connectors.Definition) ([]connectors.Definition, error) {
@@ -213,7 +230,7 @@ func (l *definitionLister) update(ctx context.Context, objects []listedDefinitio
 		}
 		for _, row := range some {
 			d := known[row.ID]
-			bytes += len(d.SQL) + len(d.Parameters) + len(fmt.Sprint(d.Columns, d.Path, d.Indexes))
+			bytes += len(d.SQL) + len(d.Parameters) + len(fmt.Sprint(d.Columns, d.Path, d.Indexes, d.Calls))
 			if bytes > maxListingBytes {
 				known[row.ID] = connectors.Definition{Problem: fmt.Sprintf("the older definitions of its owner already "+
 					"fill the %d MiB that a job stores", maxListingBytes>>20)}
@@ -233,14 +250,13 @@ func keysOf(objects []listedDefinition) (kinds []string, oids []int64) {
 	return kinds, oids
 }
 
-func (l *definitionLister) listObjects(ctx context.Context) ([]listedDefinition, error) {
-	incarnation, err := incarnationOf(ctx, l.db)
-	if err != nil {
+func (l *definitionLister) listObjects(ctx context.Context) (_ []listedDefinition, err error) {
+	if l.incarnation, err = incarnationOf(ctx, l.db); err != nil {
 		return nil, err
 	}
 	listed, err := queryJSON[listedDefinition](ctx, l.db, definitionsQuery, maxDefinitions)
 	for i, d := range listed {
-		listed[i].ID = fmt.Sprintf("%s#%.1s%d", incarnation, d.Kind, d.OID) // Each catalog has its own OIDs.
+		listed[i].ID = l.idOf(d.Kind, d.OID)
 	}
 	return slices.DeleteFunc(listed, func(d listedDefinition) bool {
 		return d.IsRelation() && !l.matches(connectors.TableName{Schema: d.Schema, Table: d.Name})
@@ -269,6 +285,10 @@ func (l *definitionLister) deparse(ctx context.Context, objects []listedDefiniti
 			row.Problem = fmt.Sprintf("it is longer than %d KiB", maxDefinitionBytes>>10)
 		} else if row.Labels != nil {
 			row.SQL = types.ArrowName(types.Enum(row.SQL, row.Labels...))
+		}
+		row.IsBound = row.Called != nil
+		for _, oid := range row.Called {
+			row.Calls = append(row.Calls, l.idOf(connectors.FunctionDefinition, oid))
 		}
 		row.Version = objects[i].Version
 		known[objects[i].ID] = row.Definition

@@ -25,16 +25,16 @@ type scope struct {
 	maintained MaintainedFunc
 	path       []string
 	edition    plan.Edition
-	owners     []string // all of them must be allowed to read a relation
-	callers    []string // the owners of the enclosing functions and materialized view
-	author     string   // the owner of the text, if that is a definition
-	isOfClient bool     // the text is the statement of a client
+	owners     []string              // all of them must be allowed to read a relation
+	callers    []string              // the owners of the enclosing functions and materialized view
+	within     connectors.Definition // zero unless the text is a definition
+	isOfClient bool                  // the text is the statement of a client
 }
 
 // inside returns the scope of a definition's text.
 func (s scope) inside(d plan.MirrorDefinition) scope {
 	s.edition = plan.CurrentNames
-	s.author, s.isOfClient = d.Owner, false
+	s.within, s.isOfClient = d.Definition, false
 	if d.Kind == connectors.MaterializedDefinition { // The database refreshes it as its owner.
 		s.callers = []string{d.Owner}
 	}
@@ -99,8 +99,20 @@ func (s scope) entryOf(d plan.MirrorDefinition) (binder.Entry, error) {
 
 func (s scope) view(d plan.MirrorDefinition) *binder.View {
 	view := &binder.View{Source: d.SQL, Catalog: s.inside(d), Origin: originOf(d)}
-	view.Query, view.Problem = parse[*parser.Query](d)
+	view.Query, view.Problem = parse[*parser.Query](s.checkCalls(d))
 	return view
+}
+
+// checkCalls sets the problem of a definition whose functions are not all listed. A built-in
+// function of the same name might otherwise take the place of one.
+func (s scope) checkCalls(d plan.MirrorDefinition) plan.MirrorDefinition {
+	for _, id := range d.Calls {
+		isListed := slices.ContainsFunc(s.mirror.Definitions, func(f plan.MirrorDefinition) bool { return f.ID == id })
+		if !isListed && d.Problem == "" {
+			d.Problem = "it calls a function that the mirror does not list"
+		}
+	}
+	return d
 }
 
 // File implements binder.Catalog.
@@ -138,6 +150,14 @@ func (s scope) DatabaseFunctions(name parser.FunctionName) (overloads []*binder.
 	if found == nil && newer == nil {
 		return nil
 	}
+	if s.within.IsBound {
+		for _, d := range found {
+			if slices.Contains(s.within.Calls, d.ID) {
+				overloads = append(overloads, s.function(d))
+			}
+		}
+		return overloads
+	}
 	isBuiltIn := binder.IsBuiltIn(strings.ToLower(name.Name))
 	if found == nil && !isBuiltIn { // The function has been dropped and created again.
 		found = newer
@@ -145,7 +165,7 @@ func (s scope) DatabaseFunctions(name parser.FunctionName) (overloads []*binder.
 	schemaOf := map[string]string{} // by signature
 	hasRivals := slices.ContainsFunc(found, func(d plan.MirrorDefinition) bool { return d.Owner != found[0].Owner })
 	for _, d := range found {
-		// Postgres may or may not have bound the call to this overload, so ignoring it could be wrong too.
+		// Postgres would consider this overload, so ignoring it could give other rows.
 		if hasRivals && !s.isOfClient && !s.trusts(d.Owner) {
 			d.Problem = fmt.Sprintf("it overloads the function of another role, and its owner %q may not read all tables",
 				d.Owner)
@@ -163,14 +183,16 @@ func (s scope) DatabaseFunctions(name parser.FunctionName) (overloads []*binder.
 }
 
 // trusts reports whether a role may overload the functions of others. Each start resolves the calls in
-// definitions and in the script again, so a new overload would change their results.
-func (s scope) trusts(role string) bool { return role == s.author || len(s.mirror.Denied[role]) == 0 }
+// the script and in unbound definitions again, so a new overload would change their results.
+func (s scope) trusts(role string) bool {
+	return role == s.within.Owner || len(s.mirror.Denied[role]) == 0
+}
 
 // function parses a function. One that cannot be used keeps its parameters, so that its calls fail
 // instead of choosing another overload.
 func (s scope) function(d plan.MirrorDefinition) *binder.Function {
 	f := &binder.Function{Source: d.SQL, Catalog: s.inside(d), Origin: originOf(d)}
-	f.CreateFunction, f.Problem = parse[*parser.CreateFunction](d)
+	f.CreateFunction, f.Problem = parse[*parser.CreateFunction](s.checkCalls(d))
 	if f.Problem == nil && f.Language == parser.LanguageSQL {
 		return f
 	}

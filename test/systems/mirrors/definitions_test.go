@@ -120,6 +120,11 @@ func testMeaningOfDefinitions(t *testing.T, server *servertest.Postgres) {
 		create aggregate total(int) (sfunc = util.plus, stype = int);
 		create function public.upper(text) returns text return 'own';
 		create view large as select * from orders where cents > 200;
+		create function kind(anyelement) returns text language sql as $$ select 'any' $$;
+		create function early() returns text return kind(1);
+		create function late() returns text language sql as 'select kind(1)';
+		create view kinds as select kind(id), early(), late() from users;
+		create function kind(int) returns text return 'int';
 		create extension citext;
 		create view ann as select id from users where name::citext = 'ANN' and name::citext in ('aNN', 'cy');
 		create view days as select (at at time zone (select current_setting('timezone')))::date as day,
@@ -132,7 +137,7 @@ func testMeaningOfDefinitions(t *testing.T, server *servertest.Postgres) {
 		"select at::date, current_setting('TimeZone') as zone, sum(cents) from orders group by 1",
 		"select count(*) from large",
 		"table util.report",
-		"select * from ann, days",
+		"select * from ann, days, kinds",
 		"select euros(cents), util.euros(cents) as other, debt(cents), name_of(who), (cents / 7.0)::price from orders",
 		`select "SizeOf"(cents) > 'small' as big, total(cents) from orders group by 1`,
 		"select upper(name), public.upper(name) as own, cents from users u, orders_of(u.id)",
@@ -186,6 +191,9 @@ func testRefusedDefinitions(t *testing.T, server *servertest.Postgres) {
 		grant select on invoker, summed to public;
 		create function same(anyelement) returns anyelement language sql as 'select $1';
 		create view honest as select same(1);
+		create function late() returns int language sql as 'select same(1)';
+		create function oracle.lower(text) returns text return 'own';
+		create view lowered as select oracle.lower('A');
 		create role mallory; grant create on schema public to mallory; set role mallory;
 		create function same(int) returns int return 666;
 		create view borrowed as table invoker;
@@ -208,7 +216,8 @@ func testRefusedDefinitions(t *testing.T, server *servertest.Postgres) {
 		"table logins":      "view public.logins cannot be used",
 		"table derived":     "the mirror excludes its column password",
 		"table custom":      "the operator public.= belongs",
-		"table honest":      "it overloads the function of another role",
+		"select late()":     "it overloads the function of another role",
+		"table lowered":     "it calls a function that the mirror does not list",
 		"table mine":        "a view has no session",
 		"table stored":      "CREATE MATERIALIZED VIEW",
 		"table outside":     "it reads oracle.hidden, which is not among the tables",
@@ -224,13 +233,14 @@ func testRefusedDefinitions(t *testing.T, server *servertest.Postgres) {
 		r.expectError(query, phrase)
 		r.expectError("create materialized view meters.v as "+query, phrase)
 	}
-	r.expect("select viewname from pg_views where schemaname = 'public'", "invoker summed")
+	r.expect("select viewname from pg_views where schemaname = 'public'", "honest invoker summed")
+	r.expect("table honest", "1")
 	r.expectError("select total()", "there is no function", "meters.script")
 
 	r.from.Exec("create or replace function looped(n int) returns int return n; grant select on orders to mallory")
 	r.from.Exec("alter function same(int) rename to other")
 	r.send("create materialized view stored as table orders")
-	r.create("select count(*) from stored, honest where same = 1",
+	r.create("select count(*) from stored, honest where same = late()",
 		"select variable(), coalesce(looped, cents) as n from calls, stolen")
 	r.awaitEqual()
 	r.expectError("table stolen", "there is no table or view", "meters.script")
