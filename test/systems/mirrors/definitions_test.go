@@ -177,6 +177,10 @@ func testRefusedDefinitions(t *testing.T, server *servertest.Postgres) {
 		create function looped(n int) returns int language plpgsql as 'begin loop return n; end loop; end';
 		create view calls as select looped(id) from orders;
 		create view logins as select password as word from users;
+		create function guess(password text) returns bigint language sql
+			as $$ select count(*) from users where password = 'x' $$;
+		create function everyone() returns setof users language sql as 'table users';
+		create function probe(password text) returns text language sql as 'select password from everyone()';
 		create view derived as select md5(name) as password from users;
 		create view mine as select id from users where name = current_setting('app.user');
 		create materialized view stored as table orders;
@@ -215,6 +219,8 @@ func testRefusedDefinitions(t *testing.T, server *servertest.Postgres) {
 		"table calls":       "function public.looped cannot be used: it is written in PL/pgSQL. Rewrite it",
 		"table logins":      "view public.logins cannot be used",
 		"table derived":     "the mirror excludes its column password",
+		"select guess('x')": "may mean the column password of public.users",
+		"select probe('x')": "may mean the column password of public.users",
 		"table custom":      "the operator public.= belongs",
 		"select late()":     "it overloads the function of another role",
 		"table lowered":     "it calls a function that the mirror does not list",
@@ -239,9 +245,11 @@ func testRefusedDefinitions(t *testing.T, server *servertest.Postgres) {
 
 	r.from.Exec("create or replace function looped(n int) returns int return n; grant select on orders to mallory")
 	r.from.Exec("alter function same(int) rename to other")
+	r.from.Exec(`create or replace function guess(password text) returns bigint language sql
+		as $$ select count(*) from users where guess.password = 'x' $$`)
 	r.send("create materialized view stored as table orders")
 	r.create("select count(*) from stored, honest where same = late()",
-		"select variable(), coalesce(looped, cents) as n from calls, stolen")
+		"select variable(), guess('x'), coalesce(looped, cents) as n from calls, stolen")
 	r.awaitEqual()
 	r.expectError("table stolen", "there is no table or view", "meters.script")
 	r.expectError("table stolen", "there is no table or view", "meters/public.stolen")
