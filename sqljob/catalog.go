@@ -330,6 +330,7 @@ func (m mentionRecorder) resolve(name []parser.Ident, isMentioned bool) (binder.
 		return binder.Entry{View: view}, nil
 	}
 	entry, err := m.catalog.Relation(name)
+	entry.Choose = m.originalColumns(parser.Spelling(name), target)
 	m.q.resolved = append(m.q.resolved, entry.Table)
 	l := lookup{BoundName: plan.BoundName{IsMentioned: isMentioned}, table: entry.Table}
 	if m.within != nil {

@@ -116,6 +116,7 @@ func (c *compiler) declareClientStatement(src *source) error {
 		r = &relation{name: origin.View, source: src, definition: src.text + ";", mayStartOver: true}
 		r.view = &parser.CreateView{Materialized: !src.client.IsPlainView()}
 		r.targets = origin.Bound.Targets()
+		r.inputs = origin.Inputs.ByInput()
 		c.clients.named[r.name], c.clients.failed[r] = r, true // until it is declared
 		c.clients.relations = append(c.clients.relations, r)
 	}

@@ -23,6 +23,26 @@ func (c *compiler) describePlainViews() {
 	}
 }
 
+// originalColumns returns binder.Entry.Choose for an input of the text that is being bound.
+func (c catalog) originalColumns(name plan.NameList, input plan.Target) func([]string) []string {
+	view := c.author()
+	if !view.client.IsPlainView() {
+		return nil
+	}
+	if t, _ := c.listings().MirrorOf(input.Mirror).Table(input.Schema, input.Name); len(t.ColumnIDs) > 0 {
+		return nil // The edition of the view selects them, and follows their renames too.
+	}
+	return func(current []string) []string {
+		if original, ok := view.inputs[name]; ok {
+			return original
+		}
+		if c.within == nil { // A reader may know only the columns of an earlier revision.
+			view.inputs[name] = current
+		}
+		return current
+	}
+}
+
 type plainViews struct {
 	*compiler
 	described map[string]*plan.Relation // by the earlier plan

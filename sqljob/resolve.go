@@ -52,6 +52,9 @@ func (c *compiler) storeBindings() {
 	for i, s := range c.Plan.Script {
 		if r := c.clients.named[s.Client.View]; r != nil && s.IsClientView() && len(r.targets) > 0 {
 			c.Plan.Script[i].Client.Bound = plan.BindingsOf(r.targets)
+			if len(r.inputs) > 0 {
+				c.Plan.Script[i].Client.Inputs = plan.InputColumnsOf(r.inputs)
+			}
 		}
 	}
 }

@@ -99,6 +99,7 @@ type relation struct {
 	follows  plan.TableName // of a table that stands for the view of another job, or belongs to a mirror
 
 	targets map[plan.NameList]plan.Target // of the names in a client's view
+	inputs  map[plan.NameList][]string    // as in plan.Client.Inputs
 
 	emission
 	mayStartOver  bool // it is one of Script.rebuildable

@@ -26,10 +26,11 @@ type Client struct {
 	// CREATE SCHEMA, it is the key of an empty name in that schema.
 	View string `json:"view"`
 	// In is the schema of that view. It is empty for the job's own schema, which a clone renames.
-	In    string   `json:"in,omitempty"`
-	Index string   `json:"index,omitempty"` // that it creates
-	Path  NameList `json:"path,omitempty"`  // the search path of the connection
-	Bound Bindings `json:"bound,omitempty"` // of the query of a view
+	In     string       `json:"in,omitempty"`
+	Index  string       `json:"index,omitempty"`  // that it creates
+	Path   NameList     `json:"path,omitempty"`   // the search path of the connection
+	Bound  Bindings     `json:"bound,omitempty"`  // of the query of a view
+	Inputs InputColumns `json:"inputs,omitempty"` // of a plain view, once the job has bound it
 	// Follows lists the views of other jobs that the statement may read, as from WithFollowed. The job can read
 	// more of them than the author of the statement.
 	Follows string `json:"follows,omitempty"`

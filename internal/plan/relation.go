@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"time"
@@ -60,6 +61,23 @@ func (p *Plan) Relation(id string) *Relation {
 		}
 	}
 	return nil
+}
+
+// ColumnNames returns the columns of a mirrored table, or of one of the job's views. It returns nil
+// for any other target, whose columns may have changed since the plan was made.
+func (p *Plan) ColumnNames(t Target) (names []string) {
+	if t.Mirror != "" {
+		table, _ := p.MirrorOf(t.Mirror).Table(t.Schema, t.Name)
+		return table.Columns
+	}
+	view := cmp.Or(p.Relation(MaterializedRelation.ID(t.Name)), p.Relation(PlainViewRelation.ID(t.Name)))
+	if view == nil || t.Job != "" {
+		return nil
+	}
+	for _, c := range view.Columns {
+		names = append(names, c.Name)
+	}
+	return names
 }
 
 // Renamed returns a copy of r whose nodes have other names. A node may have got several, or none.

@@ -72,3 +72,21 @@ func (b Bindings) Moved(to map[Target]Target) Bindings {
 	}
 	return BindingsOf(targets)
 }
+
+// InputColumns records the columns that the inputs of a plain view had at its creation. It omits
+// the mirrored relations whose columns an Edition identifies. It is encoded like Bindings.
+type InputColumns string
+
+// InputColumnsOf encodes columns by the names that the query has for their relations.
+func InputColumnsOf(columns map[NameList][]string) InputColumns {
+	encoded, _ := json.Marshal(columns) // it has only strings
+	return InputColumns(encoded)
+}
+
+// ByInput returns a new map with the columns.
+func (c InputColumns) ByInput() (columns map[NameList][]string) {
+	if json.Unmarshal([]byte(c), &columns) != nil || columns == nil {
+		return map[NameList][]string{}
+	}
+	return columns
+}

@@ -183,7 +183,7 @@ func (e *editor) createView(text string, c *parser.CreateView) *plan.Refusal {
 	view, at := p.key(), c.Name[0].Start
 	if !c.Materialized && len(c.Columns) > 0 && len(parser.NodesOf[*parser.Star](c.Query)) > 0 {
 		return refusal(sqlstate.Unsupported, c.Columns[0].Start, "a plain view cannot have both * and a list of column "+
-			"names, which would shift when an input gains a column: name the columns in its query")
+			"names, which would shift when an input loses a column: name the columns in its query")
 	}
 	inputs := e.resolve(view, c.Query)
 	if err := e.checkFollowed(inputs, at); err != nil {
@@ -239,6 +239,13 @@ func (e *editor) replaceView(i int, s plan.Statement, c *parser.CreateView, read
 		for _, t := range e.fixedInputs(old) {
 			e.MayWiden = true
 			widens = widens || slices.Contains(OriginalColumns(t, was.Edition, t.Columns), "")
+		}
+		for name, original := range was.Inputs.ByInput() {
+			input := was.Bound.Targets()[name]
+			hasOthers := !slices.Equal(original, e.Stored.ColumnNames(input))
+			// An earlier statement of this request may have changed the input.
+			isSame = isSame && !hasOthers && len(e.Touched) == 0
+			widens = widens || (hasOthers && input.Mirror != "")
 		}
 	}
 	isOutdated := failure != nil || e.omitsColumns(s.View) || (old.IsPlainView() && !e.isDescribed(is.View))
@@ -453,7 +460,7 @@ func (e *editor) removeViews(named, cascaded []string) {
 func (e *editor) checkSize() *plan.Refusal {
 	views, bytes := 0, 0
 	for _, s := range e.Script.OfClients() {
-		bytes += len(s.Text) + len(s.Client.Zone) + len(s.Client.Follows) + len(s.Client.Path)
+		bytes += len(s.Text) + len(s.Client.Zone) + len(s.Client.Follows) + len(s.Client.Path) + len(s.Client.Inputs)
 		if s.IsClientView() || s.IsSchema() {
 			views++
 		}

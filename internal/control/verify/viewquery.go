@@ -43,6 +43,7 @@ type relation struct {
 	edition plan.Edition
 	isPlain bool // it is the plain view of a client
 	bound   map[plan.NameList]plan.Target
+	inputs  map[plan.NameList][]string // as in plan.Client.Inputs
 }
 
 func incomparable(format string, args ...any) error {
@@ -156,6 +157,7 @@ func (q *viewQuery) describeOwn(r *relation) error {
 		if s.IsFromClient() && s.Client.View == r.name && s.Query != "" {
 			r.edition, r.bound = s.Client.Edition, q.plan.TargetsOf(s.Client)
 			r.isPlain = s.IsPlainView()
+			r.inputs = s.Client.Inputs.ByInput()
 			return r.parse(s.Text)
 		}
 	}
@@ -234,7 +236,7 @@ func (q *viewQuery) restate(db rowhash.Querier, now time.Time) (rowhash.Query, e
 	for _, r := range q.views {
 		at := now.Add(-time.Duration(now.UnixNano()) % max(1, r.clock))
 		restated, err := parser.Restate(r.text, r.query, at, func(name []parser.Ident) string {
-			return q.relations[r.bound[parser.Spelling(name)]].sql(db, r)
+			return q.inputSQL(db, r, parser.Spelling(name))
 		})
 		if err == nil {
 			err = checkCalls(r.query, restated)
@@ -257,6 +259,21 @@ func (q *viewQuery) restate(db rowhash.Querier, now time.Time) (rowhash.Query, e
 	out.SQL = fmt.Sprintf("with %s select %s from %s", strings.Join(definitions, ", "), quoteAll(columns),
 		q.views[len(q.views)-1].alias())
 	return out, nil
+}
+
+// inputSQL returns the item of FROM for a name in a view.
+func (q *viewQuery) inputSQL(db rowhash.Querier, view *relation, name plan.NameList) string {
+	input := q.relations[view.bound[name]]
+	current := input.listed.Columns
+	if current == nil {
+		current = q.plan.ColumnNames(view.bound[name])
+	}
+	isLost := func(column string) bool { return !slices.Contains(current, column) }
+	original := slices.DeleteFunc(slices.Clone(view.inputs[name]), isLost)
+	if len(original) == 0 || slices.Equal(original, current) {
+		return input.sql(db, view)
+	}
+	return fmt.Sprintf("(select %s from %s t)", quoteAll(original), input.sql(db, view))
 }
 
 // checkCalls refuses the calls whose names do not tell whether they are safe. That the job has

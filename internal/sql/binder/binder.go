@@ -47,6 +47,9 @@ type Entry struct {
 	SystemColumns int
 	// Names replaces the name of each column of Table, unless it is nil. An empty name hides its column.
 	Names []string
+	// Choose returns those of the relation's columns that the query may see, in the order of *. Names
+	// that the relation lacks are ignored. It may be nil.
+	Choose func(columns []string) []string
 }
 
 // View is a query that is bound again wherever its name appears.

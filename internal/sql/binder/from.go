@@ -97,6 +97,13 @@ func (b *Binder) tableRef(f *parser.TableRef, outer *scope) source {
 	}
 	entry, err := b.env.Catalog.Relation(f.Name)
 	b.check(f, sqlstate.UndefinedTable, err)
+	if entry.Table != nil && entry.Choose != nil {
+		s := b.scan(entry.Table, name, parser.Alias{}, entry.Names...)
+		t := s.names.tables[0]
+		t.columns = entry.chosen(t.columns)
+		s.names = b.aliased(t, f.Alias)
+		return s
+	}
 	if entry.Table != nil {
 		return b.scan(entry.Table, name, f.Alias, entry.Names...).hiding(entry.SystemColumns)
 	}
@@ -121,9 +128,26 @@ func (b *Binder) tableRef(f *parser.TableRef, outer *scope) source {
 	b.noteBareNames(entry.View.Query)
 	defer b.writtenIn(entry.View.Zone)()
 	r := b.query(entry.View.Query, nil)
-	r.Outputs = b.renamed(r.Outputs, entry.View.Columns)
+	r.Outputs = entry.chosen(b.renamed(r.Outputs, entry.View.Columns))
 	b.source, b.env.Catalog = source, catalog
 	return b.derived(r, name, f.Alias)
+}
+
+// chosen applies Choose to the columns of the relation.
+func (e Entry) chosen(columns []Output) (visible []Output) {
+	if e.Choose == nil {
+		return columns
+	}
+	var names []string
+	for _, c := range columns {
+		names = append(names, c.Name)
+	}
+	for _, name := range e.Choose(names) {
+		if i := slices.Index(names, name); i >= 0 {
+			visible = append(visible, columns[i])
+		}
+	}
+	return visible
 }
 
 // copyOf returns r with new columns, so that a query can have it twice.

@@ -144,7 +144,8 @@ func (s *snapshot) DatabaseType(name *parser.TypeName) (*parser.UserType, error)
 // insideView is the binder.Catalog of a client's plain view, which sees its own edition of the names.
 type insideView struct {
 	*snapshot
-	own sourcedb.Databases
+	own    sourcedb.Databases
+	inputs map[plan.NameList][]string // as in plan.Client.Inputs
 }
 
 // inside returns a plain view with that catalog.
@@ -152,13 +153,16 @@ func (s *snapshot) inside(found jobRelation, view binder.View) *binder.View {
 	client, own := found.named.Statement.Client, s.databasesOf(found.catalog)
 	own.Path = found.catalog.SearchPath(clientview.PathOf(found.job, client))
 	own.Edition = client.Edition
-	view.Catalog = insideView{s, own}
+	view.Catalog = insideView{s, own, client.Inputs.ByInput()}
 	return &view
 }
 
 // Relation implements binder.Catalog.
 func (v insideView) Relation(name []parser.Ident) (binder.Entry, error) {
 	entry, err := v.snapshot.Relation(name)
+	if original, ok := v.inputs[parser.Spelling(name)]; ok {
+		entry.Choose = func([]string) []string { return original }
+	}
 	target := v.bound[&name[0]].target
 	if err != nil || target.Mirror == "" {
 		return entry, err

@@ -97,6 +97,25 @@ func TestPlainViews(t *testing.T) {
 	c.says("drop view paid cascade", "view public.twice", "materialized view public.n")
 }
 
+func TestPlainViewIgnoresNewColumns(t *testing.T) {
+	tier.Integration(t)
+	s := startShop(t, takesViews)
+	c := s.connect()
+	const both = "create or replace view pairs as select distinct * from stored, plain"
+	c.do(big + `; create materialized view stored as select 1 as a, 2 as b from big;
+		create view plain as select 3 as c;` + both + "; create materialized view n as select count(*) from pairs")
+	c.do(`create or replace materialized view stored as select cents, 2 as b, 1 as a from big;
+		create or replace view plain as select 3 as c, 4 as d`)
+	s.restartWith(s.script)
+	c.want("table pairs; table n", "1,2,3 1")
+	c.want("select count(*) from information_schema.columns where table_name = 'pairs'", "3")
+
+	c.do(both)
+	c.want("table pairs order by 1; table n", "20,2,1,3,4 30,2,1,3,4 2")
+	c.do("create or replace view plain as select 5 as e;" + both)
+	c.want("table pairs order by 1", "20,2,1,5 30,2,1,5")
+}
+
 func TestRenamesKeepStateAndReaders(t *testing.T) {
 	tier.Integration(t)
 	s := startShop(t, takesViews+ownView)

@@ -63,6 +63,11 @@ func TestVerifyViews(t *testing.T) {
 	r.expect("set max_staleness = 0; select count(*) from meters.moods, meters.whole", "2")
 	r.verifies("moods whole", 0, "2 equal")
 
+	r.send(`create view meters.buyers as select who from orders; create view meters.once as select distinct * from buyers;
+		create materialized view meters.heads as select count(*) from once`)
+	r.send("create or replace view meters.buyers as select who, id from orders")
+	r.verifies("heads", 0, "equal")
+
 	r.hide("orders", "update orders set cents = 100 where id = 1")
 	r.verifies("totals bag top", 1, `changed (who = "1"): sum is "111" at the source, "12" in the view`,
 		`missing (n = "20")`, `extra   (n = "0")`, "unconfirmed: LIMIT may choose")
