@@ -22,26 +22,68 @@ import (
 )
 
 // A session has the default settings and the definitions of the database that its job mirrors. It
-// takes them from the job's plan, and does not list the bucket merely to find out whether there are any.
+// takes them from the job's plan. If the client has named no job, the session must list the bucket.
 
-// adoptKnownDefaults is adoptDefaults before the first query, which may read no relation, and
-// before SHOW of such a setting.
-func (x *execution) adoptKnownDefaults(ctx context.Context) {
+// adoptFirstDefaults is adoptDefaults for a statement that may read no relation of a job.
+func (x *execution) adoptFirstDefaults(ctx context.Context) error {
 	show, isShow := x.Tree.(*parser.Show)
 	asks := isShow && (strings.EqualFold(show.Name, "timezone") || show.Name == "search_path")
-	_, isQuery := x.Tree.(*parser.Query)
-	if x.jobs.Bucket == nil || (!asks && (x.hasDefaults || !isQuery)) {
-		return
+	if x.jobs.Bucket == nil || (x.hasDefaults && !asks) {
+		return nil
 	}
-	x.hasDefaults = true
-	_ = x.locked(ctx, func() error { // A statement that needs the job reports the error.
-		job, _ := x.knownDatabase(ctx)
-		if asks {
-			job, _ = x.database(ctx)
+	isNeeded := asks || x.needsZoneFirst()
+	if _, isQuery := x.Tree.(*parser.Query); !isNeeded && (!isQuery || x.chosen.hasProbed) {
+		return nil
+	}
+	err := x.locked(ctx, func() error {
+		job, err := x.knownDatabase(ctx)
+		if isNeeded {
+			job, err = x.database(ctx)
 		}
-		c, _ := x.catalogOf(ctx, job)
-		return x.adoptDefaults(ctx, c)
+		if err != nil {
+			return err
+		}
+		c, err := x.catalogOf(ctx, job)
+		if x.isTemporary(ctx, err) { // A statement that reads the job reports any other error.
+			return err
+		}
+		err = x.adoptDefaults(ctx, c)
+		x.hasDefaults = err == nil && (isNeeded || job != "")
+		return err
 	})
+	if !isNeeded {
+		return nil
+	}
+	return err
+}
+
+// needsZoneFirst reports whether the statement may use the default time zone without opening a job.
+// A health check such as SELECT 1 does not, and neither does a shell's work on its own tables.
+func (x *execution) needsZoneFirst() bool {
+	if x.Settings.IsChosen("timezone") {
+		return false
+	}
+	var computes, readsOwn, readsJob bool
+	_ = parser.Walk(x.Tree, func(node parser.Statement, _ int) error { // The visitor never fails.
+		switch n := node.(type) {
+		case *parser.Call, *parser.Cast, *parser.Name, *parser.Parameter:
+			computes = true
+		case *parser.FileRef, *parser.Insert:
+			readsOwn = true
+		case *parser.TableRef:
+			ownSchemas := []string{namespace.Public, "pg_catalog", "pg_temp", "information_schema"}
+			if len(n.Name) == 1 || slices.Contains(ownSchemas, n.Name[len(n.Name)-2].Normalized()) {
+				readsOwn = true
+			} else {
+				readsJob = true
+			}
+		}
+		return nil
+	})
+	if _, isQuery := x.Tree.(*parser.Query); !x.IsRemote && (readsOwn || !isQuery) {
+		return false
+	}
+	return (computes || readsOwn) && !readsJob
 }
 
 // adoptDefaults takes the time zone and the search path from a job, if that is the session's
@@ -54,14 +96,20 @@ func (x *execution) adoptDefaults(ctx context.Context, c *published.Catalog) err
 		return nil
 	}
 	defaults, next := c.Plan.Defaults(), x.Settings
-	// CREATE reports an unknown zone; see zoneOfView.
-	_ = next.SetDefault("timezone", defaults.TimeZone)
+	lacksZone := next.SetDefault("timezone", defaults.TimeZone) != nil && !next.IsChosen("timezone")
 	_ = next.SetDefault("search_path", pathSetting(defaults.SearchPath))
-	if next.HasDefaultsOf(x.Settings) {
+	if next.HasDefaultsOf(x.Settings) && !lacksZone {
+		if _, isQuery := x.Tree.(*parser.Query); isQuery { // A listing could find no other job to be the only one.
+			x.hasDefaults = true
+		}
 		return nil
 	}
 	if database, err := x.database(ctx); database != c.Job {
 		return err
+	}
+	if lacksZone {
+		return problem(sqlstate.Unsupported, "the time zone %q of the mirrored database is not supported: SET timezone "+
+			"to a name such as 'Europe/Paris', in this session or for the job's user in the database", defaults.TimeZone)
 	}
 	x.Settings, x.outdated = next, true
 	return errOutdated

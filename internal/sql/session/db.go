@@ -149,7 +149,7 @@ type Session struct {
 	// synced has the last sync of each job, whose commit a transaction may keep reading.
 	synced map[string]fresh.Result
 
-	hasDefaults bool // see adoptKnownDefaults
+	hasDefaults bool // see adoptFirstDefaults
 	chosen      databaseChoice
 
 	User      string // only reported

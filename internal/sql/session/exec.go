@@ -64,7 +64,9 @@ func (s *Session) Exec(ctx context.Context, st Statement, out Output) (err error
 	}
 	ctx, cancel := withTimeout(ctx, s.db.opt.Timeout, s.Settings.Timeout())
 	defer cancel()
-	x.adoptKnownDefaults(ctx)
+	if err := x.adoptFirstDefaults(ctx); err != nil {
+		return err
+	}
 	tag, err := x.runOnJobs(remotefile.WithCache(ctx), out)
 	// An output may end a query early, after it has taken some of the rows.
 	if err == nil || errors.Is(err, errEnough) {

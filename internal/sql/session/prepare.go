@@ -71,7 +71,9 @@ func (s *Session) Prepare(ctx context.Context, st Statement, declared []arrow.Da
 	}
 	ctx, cancel := withTimeout(ctx, s.db.opt.Timeout, s.Settings.Timeout())
 	defer cancel()
-	x.adoptKnownDefaults(ctx)
+	if err := x.adoptFirstDefaults(ctx); err != nil {
+		return nil, nil, err
+	}
 	parameters = slices.Clone(declared)
 	_ = parser.Walk(st.Tree, func(node parser.Statement, _ int) error {
 		for p, ok := node.(*parser.Parameter); ok && len(parameters) < min(p.Number, maxParameters); {

@@ -94,6 +94,7 @@ func TestDefinitionsOfTheDatabase(t *testing.T) {
 	t.Run("meaning", func(t *testing.T) { testMeaningOfDefinitions(t, server) })
 	t.Run("refusals", func(t *testing.T) { testRefusedDefinitions(t, server) })
 	t.Run("renames", func(t *testing.T) { testRenamesAtTheSource(t, server) })
+	t.Run("zones", func(t *testing.T) { testDefaultZones(t, server) })
 	t.Run("limits", func(t *testing.T) { testLimitsOfDefinitions(t, server) })
 	t.Run("exchanged columns", func(t *testing.T) { testDirectReadOfExchangedColumns(t, server) })
 	t.Run("added columns", func(t *testing.T) { testAddedColumns(t, server) })
@@ -170,6 +171,31 @@ func testMeaningOfDefinitions(t *testing.T, server *servertest.Postgres) {
 	r.await(func() string { return mismatch(r.ask("table added"), "7") }, r.job)
 	r.expect("select count(*) from pg_views where viewname = 'waiting'", "1")
 	migration.Exec("commit")
+}
+
+func testDefaultZones(t *testing.T, server *servertest.Postgres) {
+	const setZone = `do $$ begin execute format('alter database %%I set timezone = %q', current_database()); end $$`
+	const day = "select timestamptz '2026-03-01 20:00Z'::date"
+	r := newTwins(t, server, fmt.Sprintf(setZone, "Asia/Tokyo"))
+	r.connectServer()
+	r.expect(day, "2026-03-02")
+
+	client := r.sessions.Session()
+	client.IsRemote, client.Database = true, "other"
+	var out strings.Builder
+	err := client.Run(r.Ctx, "client", `select 1; create table t (at timestamptz); insert into t values ('2026-03-02');
+		set timezone = 'UTC'; table t`, session.CSV(&out))
+	if err != nil || !strings.Contains(out.String(), "15:00") {
+		t.Errorf("midnight in Tokyo is %q: %v", &out, err)
+	}
+
+	r.from.Exec(fmt.Sprintf(setZone, "AAA-9BBB,M4.1.0,M9.1.0"))
+	r.run()
+	r.connectServer()
+	for _, query := range []string{day, "select max(at::date) from orders", "select max(at::date) from public.orders"} {
+		r.expectError(query, "is not supported: SET timezone")
+		r.expect("set timezone = 'Asia/Tokyo';"+query, "2026-03-02")
+	}
 }
 
 func testRefusedDefinitions(t *testing.T, server *servertest.Postgres) {
