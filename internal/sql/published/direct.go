@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -24,6 +25,7 @@ import (
 
 const (
 	maxDirectReads = 4
+	maxReadsOfUser = maxDirectReads - 1
 	// MaxDirectTime includes the time in which a client does not fetch its rows, because the lock of
 	// a read holds up migrations.
 	MaxDirectTime = 30 * time.Second
@@ -36,10 +38,35 @@ var (
 )
 
 // DirectReads bounds the load that the sessions of a server put on mirrored databases.
-type DirectReads struct{ slots chan struct{} }
+type DirectReads struct {
+	slots chan struct{}
+	mu    sync.Mutex
+	users map[string]*userReads // only while they read or wait
+}
+
+type userReads struct {
+	slots chan struct{}
+	count int // includes the reads that wait
+}
 
 // NewDirectReads returns the limits for one server.
-func NewDirectReads() DirectReads { return DirectReads{make(chan struct{}, maxDirectReads)} }
+func NewDirectReads() *DirectReads {
+	return &DirectReads{slots: make(chan struct{}, maxDirectReads), users: map[string]*userReads{}}
+}
+
+// count adds to the number of a user's reads, and returns that user's slots.
+func (d *DirectReads) count(user string, delta int) chan struct{} {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.users[user] == nil {
+		d.users[user] = &userReads{slots: make(chan struct{}, maxReadsOfUser)}
+	}
+	reads := d.users[user]
+	if reads.count += delta; reads.count == 0 {
+		delete(d.users, user)
+	}
+	return reads.slots
+}
 
 // DirectTable is a table that a job has listed, with the way to its database.
 type DirectTable struct {
@@ -50,16 +77,22 @@ type DirectTable struct {
 
 // Read passes some columns of all rows to yield, which takes over each batch, until that returns false.
 // A query reads one table at a time, so it never waits for its own slot.
-func (d DirectReads) Read(ctx context.Context, env connectors.Env, t DirectTable, columns *arrow.Schema,
+func (d *DirectReads) Read(ctx context.Context, env connectors.Env, user string, t DirectTable, columns *arrow.Schema,
 	yield func(arrow.RecordBatch) bool) error {
-	select {
-	case d.slots <- struct{}{}:
-	case <-ctx.Done():
-		return context.Cause(ctx)
+	held, release := context.WithCancel(ctx)
+	defer release()
+	defer d.count(user, -1)
+	for _, slots := range []chan struct{}{d.count(user, 1), d.slots} {
+		select {
+		case slots <- struct{}{}:
+			context.AfterFunc(held, func() { <-slots })
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
 	}
 	ctx, cancel := context.WithTimeoutCause(dryrun.With(ctx, nil), MaxDirectTime, ErrTooSlow)
 	defer cancel()
-	context.AfterFunc(ctx, func() { <-d.slots }) // The connection ends then too, even if yield has not returned.
+	context.AfterFunc(ctx, release) // The connection ends then too, even if yield has not returned.
 	if err := t.read(ctx, env, columns, yield); err != nil {
 		return cmp.Or(context.Cause(ctx), err)
 	}

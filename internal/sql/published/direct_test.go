@@ -36,14 +36,15 @@ func TestDirectReadsAreBounded(t *testing.T) {
 		db, reads, began := &silentDatabase{}, NewDirectReads(), time.Now()
 		table := DirectTable{Mirror: &mirror.Mirror{From: db}}
 		ended := make(chan error)
-		for range maxDirectReads + 1 {
-			go func() { ended <- reads.Read(t.Context(), connectors.Env{}, table, nil, nil) }()
+		users := []string{"ann", "ann", "ann", "ann", "bob", "cy"}
+		for i, want := range []int32{1, 2, 3, 3, 4, 4} {
+			go func() { ended <- reads.Read(t.Context(), connectors.Env{}, users[i], table, nil, nil) }()
+			synctest.Wait()
+			if n := db.connections.Load(); n != want {
+				t.Errorf("the reads of %v have %d connections, want %d", users[:i+1], n, want)
+			}
 		}
-		synctest.Wait()
-		if n := db.connections.Load(); n != maxDirectReads {
-			t.Errorf("the database has %d connections, want %d", n, maxDirectReads)
-		}
-		for range maxDirectReads + 1 {
+		for range users {
 			if err := <-ended; !errors.Is(err, ErrTooSlow) {
 				t.Errorf("a read has ended with %v", err)
 			}

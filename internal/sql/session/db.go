@@ -93,7 +93,7 @@ type DB struct {
 	exported  sync.Map             // *pinned by its name
 
 	databaseViews published.DatabaseViews
-	directReads   published.DirectReads
+	directReads   *published.DirectReads
 }
 
 // Open returns a DB without tables.

@@ -122,7 +122,7 @@ func (x *execution) readDirectly(ctx context.Context, t published.DirectTable, c
 	if x.pinned != nil {
 		x.warn(fmt.Sprintf("table %s is read from its database, outside the snapshot of this transaction", name))
 	}
-	switch err := x.db.directReads.Read(ctx, x.env(), t, columns, yield); {
+	switch err := x.db.directReads.Read(ctx, x.env(), x.User, t, columns, yield); {
 	case err == nil:
 		return nil
 	case ctx.Err() != nil:
