@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/rowhash"
 	"github.com/sabot-stream/sabot/internal/control/clientview"
 	"github.com/sabot-stream/sabot/internal/parser"
@@ -100,6 +101,9 @@ func (q *viewQuery) add(target plan.Target, clock time.Duration) error {
 	if err != nil || r.query == nil {
 		return err
 	}
+	for _, t := range parser.NodesOf[*parser.TypeName](r.query) {
+		q.qualifyEnum(t, r.edition)
+	}
 	q.doubt = cmp.Or(q.doubt, whyAmbiguous(r.query))
 	for _, ref := range parser.TablesOf(r.query) {
 		spelling, last := parser.Spelling(ref.Name), ref.Name[len(ref.Name)-1].Normalized()
@@ -115,6 +119,26 @@ func (q *viewQuery) add(target plan.Target, clock time.Duration) error {
 	r.index = len(q.views)
 	q.views = append(q.views, r)
 	return nil
+}
+
+// qualifyEnum gives a type its current schema and spelling, if only one listed type can be meant.
+func (q *viewQuery) qualifyEnum(t *parser.TypeName, edition plan.Edition) {
+	if _, err := t.Type(); err == nil || t.Children != nil {
+		return
+	}
+	var found []plan.MirrorDefinition
+	for _, m := range q.plan.Mirrors {
+		for _, d := range m.Definitions {
+			schema, name := d.Formerly.In(edition, d.Schema, d.Name)
+			isType := d.Kind == connectors.EnumDefinition || d.Kind == connectors.DomainDefinition
+			if isType && strings.EqualFold(name, t.Name) && (t.Schema == "" || strings.EqualFold(schema, t.Schema)) {
+				found = append(found, d)
+			}
+		}
+	}
+	if len(found) == 1 { // The connector refuses a domain.
+		t.Schema, t.Name = found[0].Schema, found[0].Name
+	}
 }
 
 func (q *viewQuery) describeMirrored(r *relation, target plan.Target) error {

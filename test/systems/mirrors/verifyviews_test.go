@@ -53,13 +53,13 @@ func TestVerifyViews(t *testing.T) {
 		"bag as select cents / 5 as n from orders",
 		"top as select cents from orders order by 1 desc limit 1",
 		"constant as select 1",
-		"moods as select id, mood from glad join people using (id)",
+		"moods as select id, mood from glad join people using (id) where mood <> all ('{sad}'::mood[])",
 		"ages with (clock = '400001h') as select id, now(), current_timestamp - at as age from orders",
 	} {
 		r.send("set timezone = 'Asia/Tokyo'; create materialized view meters." + definition)
 	}
 	r.verifies("", 0, "view totals: equal, 3 rows", "9 views: 8 equal, 1 skipped", "it reads no table")
-	r.exec("alter table people rename mood to temper")
+	r.exec("alter table people rename mood to temper", `alter type mood rename to "Temper"`)
 	r.expect("set max_staleness = 0; select count(*) from meters.moods, meters.whole", "2")
 	r.verifies("moods whole", 0, "2 equal")
 
