@@ -29,7 +29,7 @@ type scope struct {
 	callers    []string              // the owners of the enclosing functions and materialized view
 	within     connectors.Definition // zero unless the text is a definition
 	isOfClient bool                  // the text is the statement of a client
-	bodies     []*parser.Query       // of the functions that may see all columns of the text's tables
+	query      *parser.Query         // of the definition; may be nil
 }
 
 // inside returns the scope of a definition's text.
@@ -43,7 +43,6 @@ func (s scope) inside(d plan.MirrorDefinition) scope {
 		// The server has qualified all names. A view lends the privileges of its owner to its readers,
 		// but not to the functions that it calls.
 		s.path, s.owners = nil, []string{d.Owner}
-		s.bodies = nil
 		return s
 	}
 	s.callers = append(slices.Clip(s.callers), d.Owner)
@@ -53,6 +52,11 @@ func (s scope) inside(d plan.MirrorDefinition) scope {
 	} else if len(s.path) == 0 || slices.Equal(s.path, []string{"pg_catalog"}) { // The caller has been deparsed.
 		s.path = s.mirror.SearchPath
 	}
+	return s
+}
+
+func (s scope) withQuery(q *parser.Query) scope {
+	s.query = q
 	return s
 }
 
@@ -91,41 +95,6 @@ func (s scope) Relation(name []parser.Ident) (binder.Entry, error) {
 		strings.TrimPrefix(qualifier+"."+own, "."), s.mirror.Name)
 }
 
-// checkExcluded refuses a table if a function may mean one of its excluded columns. The binder does
-// not see that column, and would take its name for a parameter or for a column of an outer query.
-func (s scope) checkExcluded(t plan.MirrorTable) error {
-	for _, column := range t.Excluded {
-		for _, body := range s.bodies {
-			if mayMean(body, column.Name) {
-				return problem(sqlstate.Unsupported, "a name without a qualifier, or a NATURAL JOIN, may mean the column "+
-					"%s of %s, which the mirror excludes", column.Name, t.Name())
-			}
-		}
-	}
-	return nil
-}
-
-func mayMean(body *parser.Query, column string) bool {
-	for _, n := range parser.NodesOf[*parser.Name](body) {
-		if len(n.Parts) == 1 && strings.EqualFold(n.Parts[0].Name, column) {
-			return true
-		}
-	}
-	return slices.ContainsFunc(parser.NodesOf[*parser.Join](body), func(j *parser.Join) bool { return j.Natural })
-}
-
-// withBody returns the scope for the query of a function, which may be nil.
-func (s scope) withBody(body *parser.Query) scope {
-	if body == nil {
-		return s
-	}
-	if len(parser.NodesOf[*parser.Star](body)) == 0 { // Only * passes unnamed columns to a caller.
-		s.bodies = nil
-	}
-	s.bodies = append(slices.Clip(s.bodies), body)
-	return s
-}
-
 // entryOf returns a view. A materialized one stands for its query too, because the log does not have its rows.
 func (s scope) entryOf(d plan.MirrorDefinition) (binder.Entry, error) {
 	mayReadAll := len(s.mirror.Denied[d.Owner]) == 0 // The job has not checked its own view for that role.
@@ -138,8 +107,9 @@ func (s scope) entryOf(d plan.MirrorDefinition) (binder.Entry, error) {
 }
 
 func (s scope) view(d plan.MirrorDefinition) *binder.View {
-	view := &binder.View{Source: d.SQL, Catalog: s.inside(d), Origin: originOf(d)}
+	view := &binder.View{Source: d.SQL, Origin: originOf(d)}
 	view.Query, view.Problem = parse[*parser.Query](s.checkCalls(d))
+	view.Catalog = s.inside(d).withQuery(view.Query)
 	return view
 }
 
@@ -234,7 +204,7 @@ func (s scope) function(d plan.MirrorDefinition) *binder.Function {
 	f := &binder.Function{Source: d.SQL, Catalog: s.inside(d), Origin: originOf(d)}
 	f.CreateFunction, f.Problem = parse[*parser.CreateFunction](s.checkCalls(d))
 	if f.Problem == nil && f.Language == parser.LanguageSQL {
-		f.Catalog = s.inside(d).withBody(f.Query)
+		f.Catalog = s.inside(d).withQuery(f.Query)
 		return f
 	}
 	if f.Problem == nil {

@@ -207,6 +207,7 @@ func testRefusedDefinitions(t *testing.T, server *servertest.Postgres) {
 			as $$ select count(*) from users where password = 'x' $$;
 		create function everyone() returns setof users language sql as 'table users';
 		create function probe(password text) returns text language sql as 'select password from everyone()';
+		create view whole as select to_jsonb(u) from users u;
 		create view derived as select md5(name) as password from users;
 		create view mine as select id from users where name = current_setting('app.user');
 		create materialized view stored as table orders;
@@ -246,7 +247,8 @@ func testRefusedDefinitions(t *testing.T, server *servertest.Postgres) {
 		"table logins":      "view public.logins cannot be used",
 		"table derived":     "the mirror excludes its column password",
 		"select guess('x')": "may mean the column password of public.users",
-		"select probe('x')": "may mean the column password of public.users",
+		"select probe('x')": "it reads whole rows of public.users",
+		"table whole":       "it reads whole rows of public.users",
 		"table custom":      "the operator public.= belongs",
 		"select late()":     "it overloads the function of another role",
 		"table lowered":     "it calls a function that the mirror does not list",
@@ -272,7 +274,7 @@ func testRefusedDefinitions(t *testing.T, server *servertest.Postgres) {
 	r.from.Exec("create or replace function looped(n int) returns int return n; grant select on orders to mallory")
 	r.from.Exec("alter function same(int) rename to other")
 	r.from.Exec(`create or replace function guess(password text) returns bigint language sql
-		as $$ select count(*) from users where guess.password = 'x' $$`)
+		as $$ select count(u.*) from users u where guess.password = 'x' and exists (table users) $$`)
 	r.send("create materialized view stored as table orders")
 	r.create("select count(*) from stored, honest where same = late()",
 		"select variable(), guess('x'), coalesce(looped, cents) as n from calls, stolen")
