@@ -97,13 +97,40 @@ func (s scope) Relation(name []parser.Ident) (binder.Entry, error) {
 
 // entryOf returns a view. A materialized one stands for its query too, because the log does not have its rows.
 func (s scope) entryOf(d plan.MirrorDefinition) (binder.Entry, error) {
-	mayReadAll := len(s.mirror.Denied[d.Owner]) == 0 // The job has not checked its own view for that role.
-	if d.Kind == connectors.MaterializedDefinition && s.maintained != nil && mayReadAll {
+	if d.Kind == connectors.MaterializedDefinition && s.maintained != nil && s.mayReadInputs(d, map[string]bool{}) {
 		if entry, err := s.maintained(d); entry.Table != nil || err != nil {
 			return entry, err
 		}
 	}
 	return binder.Entry{View: s.view(d)}, nil
+}
+
+// mayReadInputs reports whether the owner of a view certainly may read all that the view reads. The
+// job has not checked its own view of that name for this role.
+func (s scope) mayReadInputs(d plan.MirrorDefinition, seen map[string]bool) bool {
+	denied := s.mirror.Denied[d.Owner]
+	if len(denied) == 0 || seen[d.ID] {
+		return true
+	}
+	seen[d.ID] = true
+	q, err := parse[*parser.Query](d)
+	if err != nil || len(d.Calls) > 0 { // A function may read any table.
+		return false
+	}
+	for _, ref := range parser.TablesOf(q) { // The database writes each name with its schema.
+		name := connectors.TableName{Schema: ref.Name[0].Normalized(), Table: ref.Name[len(ref.Name)-1].Normalized()}
+		if slices.Contains(denied, name) {
+			return false
+		}
+		if _, isTable := s.mirror.Table(name.Schema, name.Table); isTable {
+			continue
+		}
+		input, isView := s.mirror.View(name.Schema, name.Table)
+		if !isView || input.Owner != d.Owner || !s.mayReadInputs(input, seen) {
+			return false
+		}
+	}
+	return true
 }
 
 func (s scope) view(d plan.MirrorDefinition) *binder.View {

@@ -10,6 +10,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/all"
 	"github.com/sabot-stream/sabot/connectors/postgres"
+	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/sql/session"
 	"github.com/sabot-stream/sabot/internal/testutil/runtest"
 	"github.com/sabot-stream/sabot/internal/testutil/servertest"
@@ -95,6 +96,7 @@ func TestDefinitionsOfTheDatabase(t *testing.T) {
 	t.Run("refusals", func(t *testing.T) { testRefusedDefinitions(t, server) })
 	t.Run("renames", func(t *testing.T) { testRenamesAtTheSource(t, server) })
 	t.Run("zones", func(t *testing.T) { testDefaultZones(t, server) })
+	t.Run("layers", func(t *testing.T) { testLayersOfARestrictedOwner(t, server) })
 	t.Run("limits", func(t *testing.T) { testLimitsOfDefinitions(t, server) })
 	t.Run("exchanged columns", func(t *testing.T) { testDirectReadOfExchangedColumns(t, server) })
 	t.Run("added columns", func(t *testing.T) { testAddedColumns(t, server) })
@@ -281,6 +283,27 @@ func testRefusedDefinitions(t *testing.T, server *servertest.Postgres) {
 	r.awaitEqual()
 	r.expectError("table stolen", "there is no table or view", "meters.script")
 	r.expectError("table stolen", "there is no table or view", "meters/public.stolen")
+}
+
+func testLayersOfARestrictedOwner(t *testing.T, server *servertest.Postgres) {
+	r := newTwins(t, server, `create role analyst; grant create on schema public to analyst;
+		grant select on orders to analyst; set role analyst;
+		create materialized view sums as select sum(cents) from orders;
+		create materialized view heads as select count(*) from users with no data;
+		create view over_sums as table sums; create view over_heads as table heads; reset role`)
+	r.start()
+	r.from.Exec("set search_path = ''")
+	for _, name := range []string{"public.sums", "public.heads"} {
+		query := strings.Trim(r.oracle("select pg_get_viewdef('"+name+"')"), `"`)
+		r.send("create materialized view " + name + " as " + query)
+	}
+	r.send("create materialized view meters.top as table over_sums")
+	r.expect("table meters.top", "1250")
+	r.expectError("create materialized view meters.v as table over_heads", `public.users for the role "analyst"`)
+	reads := mirrorsOf(t, r.Manifest()).Relation(plan.MaterializedRelation.ID("top")).Reads
+	if !slices.Equal(reads, []string{plan.MaterializedRelation.ID("sums")}) {
+		t.Errorf("the view reads %v instead of the job's own view", reads)
+	}
 }
 
 func testRenamesAtTheSource(t *testing.T, server *servertest.Postgres) {
