@@ -10,15 +10,37 @@ import (
 	"github.com/sabot-stream/sabot/internal/sql/sourcedb"
 )
 
-// maxDescribing is the time that one statement spends on describing views, which any user of a
-// database can create. It omits the remaining ones, and the next statement continues with these.
-const maxDescribing = 10 * time.Second
+// Any user of a database can create views that take long to describe. A statement omits the views
+// for which it has no time, and a later one continues with these.
+const (
+	// maxDescribing applies to each statement, for the owners that may read all tables.
+	maxDescribing = 10 * time.Second
+	// Any other owner has a token bucket for all statements, and so displaces only its own views.
+	describingBurst = time.Second
+	refillSlowdown  = 20 // the seconds in which the bucket regains one second
+)
 
 // DatabaseViews remembers the descriptions of the views in mirrored databases. The zero value has
 // none. It is safe for concurrent use.
 type DatabaseViews struct {
-	mu    sync.Mutex
-	byJob map[string]describedViews
+	mu       sync.Mutex
+	byJob    map[string]describedViews
+	refilled map[viewOwner]time.Time // when each token bucket will be full again
+}
+
+type viewOwner struct{ job, role string }
+
+// spend takes time from an owner's token bucket, and reports whether any remains.
+func (v *DatabaseViews) spend(owner viewOwner, took time.Duration) bool {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if v.refilled == nil {
+		v.refilled = map[viewOwner]time.Time{}
+	}
+	now := clock.Real().Now()
+	wait := max(0, v.refilled[owner].Sub(now)) + took*refillSlowdown
+	v.refilled[owner] = now.Add(wait)
+	return wait < describingBurst*refillSlowdown
 }
 
 type describedViews struct {
@@ -38,7 +60,7 @@ func (v *DatabaseViews) of(job string, p *plan.Plan) *sync.Map {
 	for _, m := range p.Mirrors {
 		inputs = append(inputs, m.Defaults, m.Definitions)
 		for _, t := range m.Tables {
-			inputs = append(inputs, t.Name(), t.Dropped, t.Columns, t.Types, t.Key)
+			inputs = append(inputs, t.Name(), t.Dropped, t.Columns, t.Types, t.Key, t.Excluded)
 		}
 	}
 	if digest := plan.Hash(inputs...); digest != known.digest {
@@ -59,10 +81,11 @@ func (c *Catalog) DescribeView(t plan.Target) *sourcedb.Description {
 	}
 	views := c.jobs.DatabaseViews.of(c.Job, c.Plan)
 	known, ok := views.Load(t)
-	if !ok && c.jobs.describing < maxDescribing {
-		began := clock.Real().Now()
-		known, _ = sourcedb.Describe(c.Plan.MirrorOf(t.Mirror), t.Schema, t.Name) // A query reports the error.
-		c.jobs.describing += clock.Real().Now().Sub(began)
+	if !ok {
+		if known, ok = c.describeInTime(t); !ok {
+			c.jobs.OmitsViews = true
+			return nil
+		}
 		views.Store(t, known)
 	}
 	d, _ := known.(*sourcedb.Description)
@@ -70,4 +93,24 @@ func (c *Catalog) DescribeView(t plan.Target) *sourcedb.Description {
 		return nil
 	}
 	return d
+}
+
+// describeInTime returns false if no time is left for a view.
+func (c *Catalog) describeInTime(t plan.Target) (*sourcedb.Description, bool) {
+	m := c.Plan.MirrorOf(t.Mirror)
+	view, _ := m.View(t.Schema, t.Name)
+	spend := func(took time.Duration) bool {
+		if len(m.Denied[view.Owner]) > 0 {
+			return c.jobs.DatabaseViews.spend(viewOwner{c.Job, view.Owner}, took)
+		}
+		c.jobs.describing += took
+		return c.jobs.describing < maxDescribing
+	}
+	if !spend(0) {
+		return nil, false
+	}
+	began := clock.Real().Now()
+	described, _ := sourcedb.Describe(m, t.Schema, t.Name) // A query reports the error.
+	spend(clock.Real().Now().Sub(began))
+	return described, true
 }

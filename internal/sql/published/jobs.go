@@ -45,6 +45,7 @@ type Jobs struct {
 
 	DatabaseViews *DatabaseViews
 	describing    time.Duration // see maxDescribing
+	OmitsViews    bool          // is set once DescribeView has had no time for a view
 }
 
 // Names lists the jobs of which the user may read anything.

@@ -248,6 +248,9 @@ func (x *execution) describeDatabaseViews(ctx context.Context, c *published.Cata
 		}
 		return struct{}{}, context.Cause(ctx)
 	})
+	if x.jobs.OmitsViews {
+		x.warn("the catalog omits some views of the mirrored database until it has had time to compile them")
+	}
 	return err
 }
 

@@ -18,8 +18,9 @@ import (
 
 // These limits apply to the description of one view.
 const (
-	maxDescribeTime  = 10 * time.Second
-	maxDescribeBytes = 64 << 20
+	maxDescribeTime   = 10 * time.Second
+	maxRestrictedTime = 2 * time.Second // if its owner may not read all tables
+	maxDescribeBytes  = 64 << 20
 )
 
 // Description has the columns of a view, and the tables that it reads at any depth.
@@ -46,10 +47,14 @@ func Describe(m plan.Mirror, schema, name string) (_ *Description, err error) {
 	if view.Problem != nil {
 		return nil, withoutPosition(view.Problem)
 	}
+	limit := maxDescribeTime
+	if len(m.Denied[d.Owner]) > 0 {
+		limit = maxRestrictedTime
+	}
 	began := clock.Real().Now()
 	b := binder.New(binder.Env{Catalog: view.Catalog, Now: began}, d.SQL)
 	b.Check = func(bytes int64) {
-		if bytes > maxDescribeBytes || clock.Real().Now().Sub(began) > maxDescribeTime {
+		if bytes > maxDescribeBytes || clock.Real().Now().Sub(began) > limit {
 			panic(problem(sqlstate.TooComplex, "it is too complex to compile"))
 		}
 	}

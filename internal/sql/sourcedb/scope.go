@@ -30,11 +30,13 @@ type scope struct {
 	within     connectors.Definition // zero unless the text is a definition
 	isOfClient bool                  // the text is the statement of a client
 	query      *parser.Query         // of the definition; may be nil
+	depth      int                   // the number of enclosing definitions
 }
 
 // inside returns the scope of a definition's text.
 func (s scope) inside(d plan.MirrorDefinition) scope {
 	s.edition = plan.CurrentNames
+	s.depth++
 	s.within, s.isOfClient = d.Definition, false
 	if d.Kind == connectors.MaterializedDefinition { // The database refreshes it as its owner.
 		s.callers = []string{d.Owner}
@@ -135,15 +137,20 @@ func (s scope) mayReadInputs(d plan.MirrorDefinition, seen map[string]bool) bool
 
 func (s scope) view(d plan.MirrorDefinition) *binder.View {
 	view := &binder.View{Source: d.SQL, Origin: originOf(d)}
-	view.Query, view.Problem = parse[*parser.Query](s.checkCalls(d))
+	view.Query, view.Problem = parse[*parser.Query](s.checked(d))
 	view.Catalog = s.inside(d).withQuery(view.Query)
 	return view
 }
 
-// checkCalls sets the problem of a definition whose functions are not all listed. A built-in
-// function of the same name might otherwise take the place of one.
-func (s scope) checkCalls(d plan.MirrorDefinition) plan.MirrorDefinition {
-	for _, id := range d.Calls {
+// maxDepth bounds the nesting of definitions. Postgres allows views that read each other.
+const maxDepth = 100
+
+// checked returns a definition with any problem that its text does not show.
+func (s scope) checked(d plan.MirrorDefinition) plan.MirrorDefinition {
+	if s.depth >= maxDepth {
+		d.Problem = fmt.Sprintf("it reads itself, or is nested in %d other definitions", maxDepth)
+	}
+	for _, id := range d.Calls { // A built-in function must not take the place of an excluded one.
 		isListed := slices.ContainsFunc(s.mirror.Definitions, func(f plan.MirrorDefinition) bool { return f.ID == id })
 		if !isListed && d.Problem == "" {
 			d.Problem = "it calls a function that the mirror does not list"
@@ -229,7 +236,7 @@ func (s scope) trusts(role string) bool {
 // instead of choosing another overload.
 func (s scope) function(d plan.MirrorDefinition) *binder.Function {
 	f := &binder.Function{Source: d.SQL, Catalog: s.inside(d), Origin: originOf(d)}
-	f.CreateFunction, f.Problem = parse[*parser.CreateFunction](s.checkCalls(d))
+	f.CreateFunction, f.Problem = parse[*parser.CreateFunction](s.checked(d))
 	if f.Problem == nil && f.Language == parser.LanguageSQL {
 		f.Catalog = s.inside(d).withQuery(f.Query)
 		return f

@@ -97,6 +97,7 @@ func TestDefinitionsOfTheDatabase(t *testing.T) {
 	t.Run("renames", func(t *testing.T) { testRenamesAtTheSource(t, server) })
 	t.Run("zones", func(t *testing.T) { testDefaultZones(t, server) })
 	t.Run("layers", func(t *testing.T) { testLayersOfARestrictedOwner(t, server) })
+	t.Run("costly views", func(t *testing.T) { testCostlyViews(t, server) })
 	t.Run("limits", func(t *testing.T) { testLimitsOfDefinitions(t, server) })
 	t.Run("exchanged columns", func(t *testing.T) { testDirectReadOfExchangedColumns(t, server) })
 	t.Run("added columns", func(t *testing.T) { testAddedColumns(t, server) })
@@ -397,6 +398,20 @@ func testLimitsOfDefinitions(t *testing.T, server *servertest.Postgres) {
 	if after := list(); strings.Count(after, "happy") != 2 {
 		t.Errorf("a label is outdated in %s", after)
 	}
+}
+
+func testCostlyViews(t *testing.T, server *servertest.Postgres) {
+	r := newTwins(t, server, `create role vandal; grant create on schema public to vandal; set role vandal;
+		create view hen as select 1 as n; create view egg as table hen; create or replace view hen as table egg;
+		create function f0(n int) returns int return n;
+		do $$ begin for i in 1..60 loop
+			execute format('create function f%s(n int) returns int return f%2$s(n) + f%2$s(n + 1)', i, i - 1);
+		end loop; for i in 1..100 loop
+			execute format('create view v%s as select f60(1)', i);
+		end loop; end $$;
+		reset role; create view newest as select id from orders`)
+	r.expectError("table hen", "it reads itself")
+	r.expect("select viewname from pg_views where schemaname = 'public'", "newest")
 }
 
 func testDirectReadOfExchangedColumns(t *testing.T, server *servertest.Postgres) {
