@@ -61,6 +61,9 @@ func (l *Lowering) cast(c *Cast) plan.Expr {
 			unit = "microsecond"
 		}
 		return plan.Cast(plan.Call("date_trunc", unit, value), types.Interval)
+	case slices.ContainsFunc(t.Children, (*TypeName).hasConstraints) && mayHaveElements(value):
+		l.check(t, errors.New("only a literal or array[...] can be cast to elements of a domain with constraints: "+
+			"use its base type"))
 	case name == "array" && len(t.Children) == 1 && (value.Op == plan.OpCol || len(value.Args) > 0) &&
 		t.Children[0].Fit(plan.Lit(nil)).Op == plan.OpCall:
 		l.check(t, errors.New("only a literal or array[...] takes a length or precision for its elements: omit it"))
@@ -76,6 +79,20 @@ func (l *Lowering) cast(c *Cast) plan.Expr {
 	return e
 }
 
+// hasConstraints reports whether t is or contains a domain that refuses or changes some values.
+func (t *TypeName) hasConstraints() bool {
+	if d := t.Defined; d != nil && d.base != nil {
+		_, rounds := d.base.precision()
+		return d.notNull || d.checks != nil || rounds || d.base.Length() > 0 || d.base.hasConstraints()
+	}
+	return slices.ContainsFunc(t.Children, (*TypeName).hasConstraints)
+}
+
+// mayHaveElements is false for null, '{}' and array[].
+func mayHaveElements(e plan.Expr) bool {
+	return e.Op == plan.OpCol || len(e.Args) > 0 || (e.Lit.Kind == "string" && e.Lit.Str != "{}")
+}
+
 // castElements casts each element of an array constructor or literal, so that lengths and scales
 // apply as they do to scalars. It returns nil if c needs no such rewrite.
 func castElements(c *Cast) (elements []Expr) {
@@ -83,7 +100,7 @@ func castElements(c *Cast) (elements []Expr) {
 		return nil
 	}
 	t := c.Type.Children[0]
-	if t.Modifiers == nil && t.canonical() != "decimal" && !hasStringElement(c.Of) {
+	if t.Modifiers == nil && t.canonical() != "decimal" && !t.hasConstraints() && !hasStringElement(c.Of) {
 		return nil
 	}
 	add := func(e Expr) { elements = append(elements, &Cast{Span: *e.Pos(), Of: e, Type: t}) }

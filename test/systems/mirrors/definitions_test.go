@@ -141,6 +141,7 @@ func testMeaningOfDefinitions(t *testing.T, server *servertest.Postgres) {
 		"select at::date, current_setting('TimeZone') as zone, sum(cents) from orders group by 1",
 		"select count(*) from large",
 		"table util.report",
+		"select (array[id]::price[])[1] as a, cardinality('{}'::price[]), null::price[] is null as b from orders",
 		"select * from ann, days, kinds",
 		"select euros(cents), util.euros(cents) as other, debt(cents), name_of(who), (cents / 7.0)::price from orders",
 		`select "SizeOf"(cents) > 'small' as big, total(cents) from orders group by 1`,
@@ -150,7 +151,10 @@ func testMeaningOfDefinitions(t *testing.T, server *servertest.Postgres) {
 	for _, query := range queries {
 		r.expect(query, r.oracle(query))
 	}
-	r.expectError("select (-1)::price", "violates the check constraint")
+	for _, value := range []string{"(-1)::price", "array[-id]::price[]", "'{1,-1}'::price[]"} {
+		r.expectError("select "+value+" from orders", "violates the check constraint")
+	}
+	r.expectError("select array_agg(id)::price[] from orders", "use its base type")
 	r.expect("select schemaname, viewname from pg_views where schemaname = 'util'", "util,report")
 	r.create(queries...)
 	r.send("set timezone = 'UTC'; create materialized view meters.utc as select max(at::date) from orders")
