@@ -133,13 +133,14 @@ func (s Source) checkTable(f *findings, c *catalog, user string) {
 			f.add("", "the key of table %s has the generated column %s, which the log lacks", s.Table, k)
 		}
 	}
+	if !c.Partitioned && len(c.Children) > 0 {
+		f.add("", "table %s inherits from table %s, and inheritance is not supported: use declarative "+
+			"partitioning, or capture the child tables and combine them with a union", c.Children[0].Name, s.Table)
+	}
 	// Changes are logged by the leaf partitions, so each needs its own replica identity.
 	for _, child := range c.Children {
 		switch {
-		case !c.Partitioned:
-			f.add("", "table %s inherits from table %s, and inheritance is not supported: use declarative "+
-				"partitioning, or capture the child tables and combine them with a union", child.Name, s.Table)
-		case !child.Leaf:
+		case !c.Partitioned, !child.Leaf:
 		case !child.Logged:
 			f.add("", "partition %s of table %s is foreign or unlogged, so the log does not have its changes",
 				child.Name, s.Table)
