@@ -133,6 +133,9 @@ type Input struct {
 	Table    string      `json:"table,omitzero"` // as in Scan; empty unless a query reads it as a stream
 	// Derived maps a column of a captured table to the columns with other names that are computed from it.
 	Derived map[string][]string `json:"derived,omitempty"`
+	// Widened is Columns.Schema with the columns that later revisions read from the same source. It
+	// is nil if there are none, and in a stored plan.
+	Widened []byte `json:"-"`
 }
 
 // Description holds the columns that a connector has reported.

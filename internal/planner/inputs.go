@@ -40,6 +40,11 @@ func (in inputs) inUse(p *plan.Plan) map[string]*plan.Input {
 		if in.kept[name] {
 			all[name] = input
 		}
+		if own := in.schemas[&input.Columns]; own != nil {
+			if widened := withFields(own, in.gained[name]); widened != own {
+				input.Widened = schemacodec.Encode(widened)
+			}
+		}
 	}
 	return all
 }

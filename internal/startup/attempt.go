@@ -40,6 +40,7 @@ type Attempt struct {
 	oneRequest bool                     // apply at most one of these, to find out which is to blame
 	blamed     []blamedRepair
 	findings   findings
+	misfits    map[string]string // see Intent.misfits
 }
 
 // findings are the conclusions of earlier attempts about failed results. They depend on the repairs
@@ -176,6 +177,7 @@ func (a Attempt) intent(flags Flags, last *pb.Manifest, now time.Time) Intent {
 	in.Action = a.Own
 	in.StandbyOf = a.StandbyOf
 	in.Retry = a.retry
+	in.misfits = a.misfits
 	in = a.withRepairs(in, last)
 	in.ownerAcceptsLoss = flags.AllowStateLoss || in.AllowStateLoss
 	if !in.StartOver {
@@ -230,6 +232,7 @@ func (a Attempt) After(err error) (Attempt, bool) {
 		return a, false
 	}
 	found, isRejected := errors.AsType[rejected](err)
+	unfit, isMisfit := errors.AsType[misfit](err)
 	// A result that is set aside would get the added column as soon as it is tried again.
 	widening, widens := errors.AsType[wideningError](err)
 	areVital := a.rejected().areVital || (widens && !widening.isOfClient)
@@ -249,6 +252,10 @@ func (a Attempt) After(err error) (Attempt, bool) {
 	case a.retry != nil && (hasRepair || !f.wasDecided):
 		a.retry = nil // These retries are automatic, so they must not fail the start.
 		a.findings = findings{}
+	case isMisfit && !hasRepair:
+		a.misfits = unfit.views
+		a.findings = findings{} // The remedies and requests may have failed only because of these views.
+		a.refusals = nil
 	case hasRepair:
 		a.blamed = append(slices.Clip(a.blamed), blamedRepair{repair, f.error, f.intent.repairs.withholdsConsent})
 		a.findings = findings{}

@@ -7,9 +7,11 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/planner"
 )
@@ -196,6 +198,36 @@ func (a *analysis) findChangedColumns() (all []*pb.Rejection) {
 		return nil
 	}
 	return all
+}
+
+// findRelabeledColumns returns a rejection for each column in use whose enum has lost a label, in the
+// tables that have a retyped column. A reader reports only one column, and the statements over the
+// others would compare new values with the old labels.
+func (a *analysis) findRelabeledColumns() (all []*pb.Rejection) {
+	retyped := a.intent.retypedTables(a.facts.Stored)
+	for _, source := range a.input.Sources {
+		if !slices.Contains(retyped, source.Node.TableName()) {
+			continue
+		}
+		was, known := a.continuedCapture(source)
+		if was == nil {
+			continue
+		}
+		for _, f := range known.Fields() {
+			now, exists := source.Schema.FieldsByName(f.Name)
+			if !exists || was.ColumnIndex(f.Name) < 0 || !losesLabel(f.Type, now[0].Type) {
+				continue
+			}
+			text := fmt.Sprintf("the labels of column %q of table %q have changed", f.Name, source.Node.TableName())
+			all = append(all, &pb.Rejection{Operator: was.Name, Cause: pb.Rejection_RETYPED_COLUMN, Column: f.Name,
+				Error: text})
+		}
+	}
+	return all
+}
+
+func losesLabel(was, now arrow.DataType) bool {
+	return types.Contains(was, types.IsEnum) && !operator.Contains(was, now)
 }
 
 // hasColumn reports whether the table has a column with the name and the type of f.

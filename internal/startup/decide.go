@@ -102,7 +102,7 @@ func (a *analysis) build() error {
 		return err
 	}
 	if err := a.chooseMode(); err != nil {
-		return err
+		return a.blameClientViews(err)
 	}
 	if a.Mode == Finished {
 		return a.leaveFinished()

@@ -129,7 +129,11 @@ func recordedColumns(p *plan.Plan, source *plan.Node) *arrow.Schema {
 	if input == nil || input.Columns.Schema == nil {
 		return nil
 	}
-	schema, _ := schemacodec.Decode(input.Columns.Schema) // this start has encoded it
+	encoded := input.Columns.Schema
+	if input.Widened != nil {
+		encoded = input.Widened
+	}
+	schema, _ := schemacodec.Decode(encoded) // this start has encoded it
 	return schema
 }
 

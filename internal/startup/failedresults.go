@@ -118,7 +118,8 @@ func (a *analysis) rejectionsInFacts() []*pb.Rejection {
 	if a.input.Err != nil {
 		return a.clientSourceRejections()
 	}
-	found := slices.Concat(a.findDroppedColumns(), a.findChangedColumns(), a.findUnboundBuilds())
+	found := slices.Concat(a.findDroppedColumns(), a.findChangedColumns(), a.findRelabeledColumns(),
+		a.findUnboundBuilds())
 	if a.resumed.Build.GetStarts() >= checkpoint.MaxCrashes && a.intent.Rebuild == nil {
 		found = append(found, checkpoint.CrashLoop())
 	}

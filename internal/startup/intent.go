@@ -36,6 +36,8 @@ type Intent struct {
 
 	repairs repairs
 	clients clientEdit
+
+	misfits map[string]string // the errors of the client views that count as unbound, by name
 }
 
 // wasStandby reports whether the start only continues the work of another leader.

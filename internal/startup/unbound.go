@@ -24,6 +24,14 @@ import (
 func (d *describer) compile(env *Env, intent Intent, outline *plan.Plan, req planner.Start) (p *plan.Plan,
 	unbound map[string]string, err error) {
 	unbound = map[string]string{}
+	for _, s := range outline.Script {
+		why, isMisfit := intent.misfits[s.View]
+		if isMisfit && !intent.clients.hasApplied(s) && !slices.Contains(outline.Omitted, s.View) {
+			unbound[s.View] = why
+			outline = new(*outline)
+			outline.Omitted = append(slices.Clip(outline.Omitted), s.View)
+		}
+	}
 	for {
 		p, err = planner.Compile(outline, req)
 		if err == nil {
@@ -54,6 +62,35 @@ func (d *describer) compile(env *Env, intent Intent, outline *plan.Plan, req pla
 		}
 		d.failure = nil
 	}
+}
+
+// misfit is the error of an operator that has compiled, but does not fit the columns of the sources.
+// Only client views need the operator, so another attempt can treat these as unbound.
+type misfit struct {
+	error
+	views map[string]string // as in Intent.misfits, including those of earlier attempts
+}
+
+func (m misfit) Unwrap() error { return m.error }
+
+// blameClientViews turns the error of a start into a misfit if possible.
+func (a *analysis) blameClientViews(err error) error {
+	mistake, ok := errors.AsType[*planner.NodeError](err)
+	if !ok || !a.Plan.TakesRequests() {
+		return err
+	}
+	views, isFromClient := map[string]string{}, a.Plan.Script.ClientViews()
+	for _, n := range resultsAfter(a.Plan, mistake.Node) {
+		if n.View == nil || !isFromClient[n.View.Name] {
+			return err
+		}
+		views[n.View.Name] = checkpoint.StorableError(mistake.Reason)
+	}
+	maps.Copy(views, a.intent.misfits)
+	if len(views) == len(a.intent.misfits) {
+		return err
+	}
+	return misfit{err, views}
 }
 
 // findUnboundBuilds returns a rejection for each view that has lost its input during its first build,
