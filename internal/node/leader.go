@@ -31,7 +31,10 @@ type leader struct {
 	grace func() time.Duration
 	// hasRequests is set if the current term ends because requests are pending.
 	hasRequests atomic.Bool
-	reported    *counts // at the last report to CloudWatch; nil before the first
+	// isRelisted is set if the current term ends with startup.ErrRelisted.
+	isRelisted atomic.Bool
+	relistings atomic.Int32 // see maxRelistings
+	reported   *counts      // at the last report to CloudWatch; nil before the first
 }
 
 // term is one period of leadership, from a start to the end of its driver.
@@ -48,6 +51,7 @@ type term struct {
 func (l *leader) newTerm(start startup.Start, tune func(*coord.Options)) term {
 	h := l.host
 	l.hasRequests.Store(start.MoreRequests)
+	l.isRelisted.Store(false)
 	opt := coord.Options{
 		Discoveries: l.discoveries(start.Plan, start.Manifest),
 		Replan:      start.MoreRequests,
@@ -197,7 +201,8 @@ func (l *leader) discoveries(p *plan.Plan, first *pb.Manifest) (all []coord.Disc
 			OnlyEdits: n.IsCatalog(),
 			List: func(ctx context.Context, manifest *pb.Manifest, exhaustive bool) ([]checkpoint.Listing, error) {
 				if n.IsMirrorCatalog() {
-					return nil, startup.CheckMirror(ctx, env, startup.LaterIntent(l.Flags), p, manifest, n.Name)
+					err := startup.CheckMirror(ctx, env, startup.LaterIntent(l.Flags), p, manifest, n.Name)
+					return nil, l.noteListing(err, exhaustive)
 				}
 				lister := lister // the other discoveries share it
 				lister.Exhaustive = exhaustive

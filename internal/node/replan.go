@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/startup"
 )
 
 const (
@@ -15,6 +16,9 @@ const (
 	lastReplanWait  = 30 * time.Second
 	// maxFutileReplans ends a run that should stop when it is idle, but cannot get there.
 	maxFutileReplans = 5
+	// maxRelistings bounds the terms that awaited listings end between two periodic ones. Otherwise
+	// constant DDL could keep a client waiting, or a run from becoming idle.
+	maxRelistings = 3
 )
 
 // replanning calls runTerm, and again for as long as it ends for a new plan.
@@ -25,7 +29,12 @@ func (l *leader) replanning(ctx context.Context, runTerm func() (Outcome, error)
 		if err != nil || outcome.replan == nil {
 			return outcome, err
 		}
-		if l.hasRequests.Load() { // the next start settles some, and their senders wait
+		if l.hasRequests.Load() {
+			l.relistings.Store(0)
+		}
+		// The senders of requests are waiting. Any user of a database can change its catalog, which
+		// must not pause the results.
+		if l.hasRequests.Load() || (l.isRelisted.Load() && outcome.replan.Rejections == nil) {
 			if err := l.pause(ctx, 0); err != nil {
 				return outcome, err
 			}
@@ -47,6 +56,21 @@ func (l *leader) replanning(ctx context.Context, runTerm func() (Outcome, error)
 			return outcome, err
 		}
 	}
+}
+
+// noteListing returns the result of startup.CheckMirror, or nil if the change must wait for a later listing.
+func (l *leader) noteListing(err error, isAwaited bool) error {
+	if !isAwaited {
+		l.relistings.Store(0)
+	}
+	if !errors.Is(err, startup.ErrRelisted) {
+		return err
+	}
+	if isAwaited && l.relistings.Add(1) > maxRelistings {
+		return nil
+	}
+	l.isRelisted.Store(true)
+	return err
 }
 
 // pause waits between two terms. It fails if the process must not begin another.

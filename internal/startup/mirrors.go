@@ -276,6 +276,9 @@ func (p *mirrorPlanner) traceColumns(ctx context.Context, m *mirror.Mirror, t pl
 	return trace(ctx, known.Splits[0].Position)
 }
 
+// ErrRelisted is the connectors.ErrReplan of a mirror that would continue to copy the same tables.
+var ErrRelisted = fmt.Errorf("the catalog of a database has changed: %w", connectors.ErrReplan)
+
 // CheckMirror lists the tables of a mirror of the running plan p. It returns connectors.ErrReplan if a start from
 // manifest would plan them differently.
 func CheckMirror(ctx context.Context, env *Env, intent Intent, p *plan.Plan, manifest *pb.Manifest, name string) error {
@@ -289,7 +292,7 @@ func CheckMirror(ctx context.Context, env *Env, intent Intent, p *plan.Plan, man
 		return err
 	}
 	// The text of a problem may differ at each attempt, for example by the id of a request.
-	isSame := func(now mirror.Table, was plan.MirrorTable) bool {
+	isSame := func(now, was plan.MirrorTable) bool {
 		isSameTable := now.Source == was.Source && now.Dropped == was.Dropped && now.Active() == was.Active()
 		if now.IsOnDemand() && now.Definition != was.Definition { // the plan lists the columns even of an unusable table
 			return false
@@ -298,14 +301,22 @@ func CheckMirror(ctx context.Context, env *Env, intent Intent, p *plan.Plan, man
 			reflect.DeepEqual(now.Excluded, was.Excluded)
 	}
 	was := p.MirrorOf(name)
-	if !slices.EqualFunc(tables, was.Tables, isSame) {
+	current := mirror.Describe(name, tables).Tables
+	if !slices.EqualFunc(copiedTables(current), copiedTables(was.Tables), isSame) {
 		return connectors.ErrReplan
+	}
+	if !slices.EqualFunc(current, was.Tables, isSame) {
+		return ErrRelisted
 	}
 	now, err := planner.describe(ctx, m, tables)
 	if err == nil && plan.Hash(now.Defaults, listedDefinitions(now)) != plan.Hash(was.Defaults, listedDefinitions(was)) {
-		return connectors.ErrReplan
+		return ErrRelisted
 	}
 	return err
+}
+
+func copiedTables(all []plan.MirrorTable) []plan.MirrorTable {
+	return slices.DeleteFunc(slices.Clone(all), func(t plan.MirrorTable) bool { return t.IsOnDemand() || !t.Active() })
 }
 
 // withMirrors returns a plan with the nodes of the mirrored tables.

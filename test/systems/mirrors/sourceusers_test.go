@@ -1,6 +1,7 @@
 package mirrors
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 
@@ -12,6 +13,7 @@ func TestDDLOfSourceUsers(t *testing.T) {
 	server := servertest.StartPostgres(t)
 	t.Parallel()
 	t.Run("widened source", func(t *testing.T) { testRelabelingOfAWidenedSource(t, server) })
+	t.Run("constant changes", func(t *testing.T) { testConstantDDL(t, server) })
 }
 
 // awaitPhrase waits until the rows or the error of a query contain a phrase.
@@ -38,4 +40,28 @@ func testRelabelingOfAWidenedSource(t *testing.T, server *servertest.Postgres) {
 	r.job.Kill()
 	r.start()
 	r.awaitEqual()
+}
+
+func testConstantDDL(t *testing.T, server *servertest.Postgres) {
+	r := newTwins(t, server, "")
+	done, ended := make(chan struct{}), make(chan struct{})
+	defer func() {
+		close(done)
+		<-ended
+	}()
+	other := r.from.For(t)
+	go func() {
+		defer close(ended)
+		for i := 0; ; i++ {
+			select {
+			case <-done:
+				return
+			default:
+				other.Exec(fmt.Sprint("select pg_sleep(0.01); create or replace function noise() returns int return ", i))
+			}
+		}
+	}()
+	r.from.Exec("insert into users values (3)")
+	r.run() // It becomes idle, although no two listings agree.
+	r.expect("table meters.script", "3")
 }
