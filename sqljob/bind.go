@@ -72,7 +72,7 @@ func (c catalog) bindWithClock(r *relation, key []string, step time.Duration) (*
 	} else if q.bound, err = b.Query(r.view.Query); err == nil {
 		q.bound, err = b.Rename(q.bound, r.view.Columns)
 	}
-	if err != nil {
+	if err := c.checkLabels(q, err); err != nil {
 		return nil, err
 	}
 	var fields []arrow.Field

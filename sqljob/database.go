@@ -100,6 +100,29 @@ func (m mentionRecorder) DatabaseType(name *parser.TypeName) (*parser.UserType, 
 	return m.databases().DatabaseType(name)
 }
 
+// staleLabels returns the renamed labels in the text of a relation, which may be nil.
+func (c *compiler) staleLabels(r *relation) []sourcedb.StaleLabel {
+	if r == nil || !r.client.IsClientView() {
+		return nil
+	}
+	return sourcedb.StaleLabels(c.Mirrors, r.client.Client, r.view.Query)
+}
+
+// checkLabels returns the error of binding a query, which may be nil, unless a renamed label may have
+// caused it or may change the query's meaning.
+func (c *compiler) checkLabels(q *query, err error) error {
+	stale := c.staleLabels(q.relation)
+	for _, l := range q.lookups {
+		stale = append(stale, c.staleLabels(l.view)...)
+	}
+	for _, label := range stale {
+		if (label.IsReused || err != nil) && label.Concerns(q.binder.Enums()) {
+			return label.Err()
+		}
+	}
+	return err
+}
+
 // renamedColumns returns the names in an earlier schema, which may be nil, whose columns now have other names.
 func renamedColumns(earlier, now *arrow.Schema) (names []string) {
 	current := map[string][]string{}

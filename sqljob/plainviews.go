@@ -77,7 +77,7 @@ func (d plainViews) describe(r *relation) {
 
 // isUnchanged reports whether a view, its comments and the columns of its inputs are as they were.
 func (d plainViews) isUnchanged(r *relation) bool {
-	isSame := d.clients.stored[r.client] && d.Earlier.Program == d.Outline.Program
+	isSame := d.clients.stored[r.client] && d.Earlier.Program == d.Outline.Program && d.staleLabels(r) == nil
 	for _, comment := range r.comments {
 		isSame = isSame && d.clients.stored[comment.client]
 	}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/connectors"
 )
 
@@ -27,10 +28,29 @@ type MirrorDefinition struct {
 }
 
 // AsTable returns a table with the columns of a view. Their positions identify them.
+// For an enum, the columns are its labels.
 func (d MirrorDefinition) AsTable() MirrorTable {
 	t := MirrorTable{ID: d.ID + "#", Columns: d.Columns, ColumnsFormerly: d.ColumnsFormerly}
 	for i := range d.Columns {
 		t.ColumnIDs = append(t.ColumnIDs, fmt.Sprint(i))
+	}
+	if enum := d.Enum(); enum != nil {
+		for _, l := range types.Labels(enum) {
+			t.Columns = append(t.Columns, l.Text)
+			t.ColumnIDs = append(t.ColumnIDs, fmt.Sprint(l.Order))
+		}
+	}
+	return t
+}
+
+// Enum returns the type of an enum. It returns nil for other definitions, and if the labels are unknown.
+func (d MirrorDefinition) Enum() arrow.DataType {
+	if d.Kind != connectors.EnumDefinition {
+		return nil
+	}
+	t, err := types.FromArrowName(d.SQL)
+	if err != nil || !types.IsEnum(t) {
+		return nil
 	}
 	return t
 }

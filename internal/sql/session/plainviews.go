@@ -15,6 +15,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/plan/namespace"
 	"github.com/sabot-stream/sabot/internal/sql/binder"
 	"github.com/sabot-stream/sabot/internal/sql/published"
+	"github.com/sabot-stream/sabot/internal/sql/sourcedb"
 )
 
 // boundName is a name in the query of a job's plain view.
@@ -47,6 +48,11 @@ func (x *execution) plainView(c *published.Catalog, r *namespace.Relation) (*bin
 	created, ok := tree.(*parser.CreateView)
 	if !ok {
 		return nil, problem(sqlstate.InternalError, "the stored view %s.%s is not valid: %v", r.Schema, r.Name, err)
+	}
+	// The job has not described the view if one of these labels concerns it.
+	stale := sourcedb.StaleLabels(c.Plan.Mirrors, s.Client, created.Query)
+	if stale != nil && c.Plan.Relation(plan.PlainViewRelation.ID(r.Target.Name)) == nil {
+		return nil, stale[0].Err()
 	}
 	if x.bound == nil {
 		x.bound = map[*parser.Ident]boundName{}

@@ -14,6 +14,7 @@ func TestDDLOfSourceUsers(t *testing.T) {
 	t.Parallel()
 	t.Run("widened source", func(t *testing.T) { testRelabelingOfAWidenedSource(t, server) })
 	t.Run("constant changes", func(t *testing.T) { testConstantDDL(t, server) })
+	t.Run("reused label", func(t *testing.T) { testReusedLabel(t, server) })
 }
 
 // awaitPhrase waits until the rows or the error of a query contain a phrase.
@@ -36,7 +37,7 @@ func testRelabelingOfAWidenedSource(t *testing.T, server *servertest.Postgres) {
 	r.send("create materialized view meters.sad as select id from orders where other = 'sad'")
 	r.from.Exec("alter type mood rename value 'sad' to 'blue'; update orders set m = 'ok' where id = 1")
 	r.awaitEqual()
-	r.awaitPhrase("select error from sabot_views where name = 'sad'", "not a valid")
+	r.awaitPhrase("select error from sabot_views where name = 'sad'", "has been renamed")
 	r.job.Kill()
 	r.start()
 	r.awaitEqual()
@@ -64,4 +65,23 @@ func testConstantDDL(t *testing.T, server *servertest.Postgres) {
 	r.from.Exec("insert into users values (3)")
 	r.run() // It becomes idle, although no two listings agree.
 	r.expect("table meters.script", "3")
+}
+
+func testReusedLabel(t *testing.T, server *servertest.Postgres) {
+	r := newTwins(t, server, `create type mood as enum ('sad', 'ok'); alter table orders add m mood default 'sad';
+		update orders set m = 'ok' where id = 3; create view happy as select id from orders where m = 'ok'`)
+	const views = `create or replace materialized view direct as select id from orders where m = 'ok';
+		create or replace view plain as select id from orders where m = any ('{ok}');`
+	r.send(views + "create materialized view indirect as table plain")
+	r.create("table happy", "select count(*) from users where name <> 'ok'")
+	r.run()
+	r.start()
+	r.from.Exec(`alter type mood rename value 'ok' to 'fine'; alter type mood rename value 'sad' to 'ok';
+		update orders set m = 'fine' where id = 2`)
+	r.awaitEqual()
+	r.awaitPhrase("select name from sabot_views where error like '%has been renamed to%'", "direct indirect")
+	r.expectError("table plain", `"ok" of the enum public.mood has been renamed to "fine"`)
+
+	r.send(strings.ReplaceAll(views, "ok", "fine"))
+	r.expect("set max_staleness = 0; select * from direct natural join plain natural join indirect", "2 3")
 }
