@@ -8,7 +8,7 @@
 //
 //   - A [Catalog] is a pure function of a plan, and is immutable.
 //   - A view hides a mirrored relation of the same schema and name, so nothing that happens in the
-//     source database can take a name from a view.
+//     source database can take a name from a view. The script's views also hide those in public.
 //   - Each view has a [Key], by which checkpoints, commands and other jobs know it.
 //
 // The package does not remember what a name has meant. Statements store that as plan.Bindings.
@@ -246,6 +246,9 @@ func (c *Catalog) search(s Scope, schemas []string, id plan.Identifier) (*Relati
 func (c *Catalog) In(s Scope, schema, id plan.Identifier) (*Relation, error) {
 	var found []*Relation
 	for _, r := range c.byName[strings.ToLower(id.Name)] {
+		if r.IsMirrored() && r.Kind != CopiedTable && r.Schema == Public && c.hasScriptView(s, id.Name) {
+			continue // Readers reach the script's views through public too.
+		}
 		if matches(schema, r.Schema) && matches(id, r.Name) && s.sees(r) {
 			found = append(found, r)
 		}
@@ -260,6 +263,11 @@ func (c *Catalog) In(s Scope, schema, id plan.Identifier) (*Relation, error) {
 			schema.Name+"."+id.Name, found[0].Target.Mirror, found[1].Target.Mirror)
 	}
 	return nil, nil
+}
+
+func (c *Catalog) hasScriptView(s Scope, name string) bool {
+	r := c.Find(plan.Target{Name: name})
+	return r != nil && r.Kind == Materialized && r.Statement == nil && s.sees(r)
 }
 
 // IsListed reports whether the schema and the name of a relation denote that relation.

@@ -26,7 +26,8 @@ func TestResolve(t *testing.T) {
 		Job:    "shop",
 		Script: plan.Script{{View: "total"}, view("public", "r"), view("app", "hidden"), view("", "own")},
 		Mirrors: []plan.Mirror{
-			mirror("pg", "app.hidden", "app.items", "app.orders", "public.Users", "public.orders", "x.both"),
+			mirror("pg", "app.hidden", "app.items", "app.orders", "public.Users", "public.orders", "x.both",
+				"public.total", "public.Total"),
 			mirror("my", "x.both", "x.carts"),
 		},
 	}, nil)
@@ -42,6 +43,7 @@ func TestResolve(t *testing.T) {
 		"app.hidden":          "app.hidden",
 		"total":               "total",
 		"public.total":        "total",
+		"pg.public.total":     "pg public total",
 		"shop.r":              "r",
 		"public.own":          "",
 		"my.x.both":           "my x both",
