@@ -56,6 +56,8 @@ type ListedTable struct {
 	Name TableName
 	// ID survives a rename, and is a prefix of the ids of the columns. It is empty if the server has none.
 	ID string
+	// Owner is the role that owns the table. It is empty if the server has no owners.
+	Owner string
 	// Schema and Splits are what Describe would return for the table, with no column excluded. The schema's
 	// Identity has an id for each column, if the server has ids that survive a rename.
 	Schema *arrow.Schema

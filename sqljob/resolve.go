@@ -77,6 +77,9 @@ func (c catalog) targetOf(name []parser.Ident) (plan.Target, error) {
 		return c.resolveInScript(name)
 	}
 	target, err := c.resolveForClient(name)
+	if err := c.listings().CheckTarget(c.author().edition(), target); err != nil {
+		return plan.Target{}, err
+	}
 	return c.listings().Follow(c.author().edition(), target), err
 }
 

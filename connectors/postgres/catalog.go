@@ -142,6 +142,7 @@ type catalog struct {
 	IsListed        bool   // by lists of values
 	Logged          bool   // an ordinary or partitioned table that is neither unlogged nor temporary
 	RowSecurity     bool   // policies apply to this user
+	Owner           string
 	Children        []child
 	Listed          string // a publication of updates or deletes with a column list for the table or a relative
 	Shadowed        string // a publication of the reader that reports the table's changes as an ancestor's

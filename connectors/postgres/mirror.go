@@ -124,7 +124,7 @@ func (d Database) tables(ctx context.Context, req connectors.TablesRequest) ([]c
 		tables = append(tables, connectors.ListedTable{
 			Name: s.mirror.Name, Schema: s.schema(c, s.mirroredFields(c), incarnation, nil), Splits: c.splits(),
 			Unreadable: s.unreadable(c), Problem: s.problem(c, user), Rows: c.Rows, Bytes: c.Bytes,
-			ID: tableID(incarnation, c.OID), KeySQL: s.keySQL(c, user),
+			ID: tableID(incarnation, c.OID), KeySQL: s.keySQL(c, user), Owner: c.Owner,
 		})
 		if len(s.obstacles(c, user).problems) == 0 {
 			capturable = append(capturable, c)

@@ -18,6 +18,7 @@ type Mirror struct {
 	// The other fields are set only if the mirror has no destination, or its job takes client views.
 	connectors.Defaults
 	Definitions []MirrorDefinition `json:"definitions,omitempty"` // oldest first
+	Dropped     []DroppedObject    `json:"dropped,omitempty"`
 }
 
 // MirrorDefinition is a view, a function or a type of a mirrored database. Its text is untrusted.
@@ -139,6 +140,7 @@ type MirrorTable struct {
 	Object string `json:"object,omitempty"`
 	// ID is as in connectors.ListedTable. ColumnIDs has the ids of Columns, without that prefix.
 	ID              string                 `json:"id,omitempty"`
+	Owner           string                 `json:"owner,omitempty"`
 	ColumnIDs       []string               `json:"column_ids,omitempty"`
 	Formerly        FormerNames            `json:"formerly,omitempty"`
 	ColumnsFormerly map[string]FormerNames `json:"columns_formerly,omitempty"` // by current name

@@ -3,6 +3,9 @@ package plan
 import (
 	"slices"
 	"strings"
+
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
+	"github.com/sabot-stream/sabot/connectors"
 )
 
 // The statement of a client is text, which each start binds again. To keep its meaning through
@@ -63,13 +66,16 @@ func (p *Plan) NextEdition() (next Edition) {
 	return next
 }
 
-// HasNewNames reports whether any object has been renamed since an edition.
+// HasNewNames reports whether any object has been renamed or dropped since an edition.
 func (p *Plan) HasNewNames(e Edition) bool {
 	return slices.ContainsFunc(p.formerNames(), func(f FormerName) bool { return e < f.Until && f.Name != "" })
 }
 
 func (p *Plan) formerNames() (all []FormerName) {
 	for _, m := range p.Mirrors {
+		for _, d := range m.Dropped {
+			all = append(all, d.Formerly...)
+		}
 		for _, t := range m.Tables {
 			all = append(all, t.Formerly...)
 			for _, names := range t.ColumnsFormerly {
@@ -87,7 +93,7 @@ func (p *Plan) formerNames() (all []FormerName) {
 }
 
 // CurrentName returns the name of the table or view that an edition knows by another. If that
-// relation has been dropped, the name stays, and so denotes any replacement.
+// relation has been dropped, the name stays, and so denotes a replacement; see CheckTarget.
 func (m Mirror) CurrentName(e Edition, schema, name string) (string, string) {
 	for _, t := range m.Tables {
 		if s, n := t.Formerly.In(e, t.Schema, t.Table); s == schema && n == name && !t.Dropped {
@@ -100,6 +106,75 @@ func (m Mirror) CurrentName(e Edition, schema, name string) (string, string) {
 		}
 	}
 	return schema, name
+}
+
+// ObjectClass groups the objects of a database that can take each other's place in a statement.
+type ObjectClass string
+
+// The classes.
+const (
+	RelationClass ObjectClass = "relation"
+	FunctionClass ObjectClass = "function"
+	TypeClass     ObjectClass = "type"
+)
+
+// Class returns the class of a definition.
+func (d MirrorDefinition) Class() ObjectClass {
+	switch {
+	case d.IsRelation():
+		return RelationClass
+	case d.Kind == connectors.FunctionDefinition:
+		return FunctionClass
+	}
+	return TypeClass
+}
+
+// DroppedObject is a former table or definition that a statement may still name. Only its owner can
+// replace it for that statement, because any user of the database may be able to take the name.
+type DroppedObject struct {
+	Class    ObjectClass `json:"class"`
+	Owner    string      `json:"owner"`
+	Formerly FormerNames `json:"formerly"`
+}
+
+// CheckReplacement returns an error if an edition must not use a newer object, which has the given
+// name and owner, in place of a dropped one.
+func (m Mirror) CheckReplacement(e Edition, class ObjectClass, schema, name, owner string) (err error) {
+	for _, d := range m.Dropped {
+		s, n := d.Formerly.In(e, "", "")
+		// The parser does not keep the case of a type's name.
+		isNamesake := n == name || (class == TypeClass && strings.EqualFold(n, name))
+		// A statement stores no schema for a function or a type, and would search its whole path.
+		if d.Class != class || !isNamesake || (class == RelationClass && s != schema) {
+			continue
+		}
+		if d.Owner == owner && s == schema {
+			return nil
+		}
+		if d.Owner != owner {
+			err = sqlstate.InsufficientPrivilege.Errorf("%s.%s has been dropped, and its replacement belongs to the "+
+				"role %q instead of %q: to accept that, replace the view that names it", s, n, owner, d.Owner)
+		}
+	}
+	return err
+}
+
+// CheckTarget is CheckReplacement for the relation to which a statement is bound.
+func (p *Plan) CheckTarget(e Edition, t Target) error {
+	m := p.MirrorOf(t.Mirror)
+	if len(m.Dropped) == 0 {
+		return nil
+	}
+	now := p.Follow(e, t)
+	table, _ := m.Table(now.Schema, now.Name)
+	owner := table.Owner
+	if view, ok := m.View(now.Schema, now.Name); ok {
+		owner = view.Owner
+	}
+	if owner == "" { // There is no replacement.
+		return nil
+	}
+	return m.CheckReplacement(e, RelationClass, t.Schema, t.Name, owner)
 }
 
 // Follow is like Mirror.CurrentName for any target.

@@ -305,7 +305,8 @@ func CheckMirror(ctx context.Context, env *Env, intent Intent, p *plan.Plan, man
 	if !slices.EqualFunc(copiedTables(current), copiedTables(was.Tables), isSame) {
 		return connectors.ErrReplan
 	}
-	if !slices.EqualFunc(current, was.Tables, isSame) {
+	hasSameOwner := func(now, was plan.MirrorTable) bool { return now.Owner == was.Owner || !p.TakesRequests() }
+	if !slices.EqualFunc(current, was.Tables, isSame) || !slices.EqualFunc(current, was.Tables, hasSameOwner) {
 		return ErrRelisted
 	}
 	now, err := planner.describe(ctx, m, tables)

@@ -147,6 +147,7 @@ func (m *Mirror) decideTable(f Facts, was plan.MirrorTable, listed connectors.Li
 	t.Excluded, t.Object = excluded, objectOf(listed.Schema)
 	t.Columns = slices.DeleteFunc(columnNames(listed.Schema), func(name string) bool { return hasColumn(excluded, name) })
 	t.ID, t.ColumnIDs = listed.ID, columnIDs(listed, t.Columns)
+	t.Owner = listed.Owner
 	if m.IsOnDemand() {
 		return offerToQueries(t, listed)
 	}

@@ -46,6 +46,40 @@ func TraceNames(now *plan.Mirror, stored *plan.Plan) {
 			d.ColumnsFormerly = r.formerColumns(was.Definitions[k].AsTable(), d.AsTable())
 		}
 	}
+	now.Dropped = r.droppedObjects(was.Dropped, append(before, tablesOf(was)...), append(after, tablesOf(*now)...))
+}
+
+// droppedObjects adds the objects without a successor to the earlier ones.
+func (r renamer) droppedObjects(earlier []plan.DroppedObject, before, after []object) (all []plan.DroppedObject) {
+	for _, d := range earlier {
+		d.Formerly = r.inUse(d.Formerly)
+		all = append(all, d)
+	}
+	continues := map[int]bool{}
+	for i, k := range matchObjects(before, after) {
+		continues[k] = true
+		if k >= 0 && before[k].owner != after[i].owner {
+			reassign(all, before[k], after[i].owner)
+		}
+	}
+	for k, o := range before {
+		if !continues[k] && o.owner != "" {
+			formerly := r.formerNames(before, k, object{})
+			all = append(all, plan.DroppedObject{Class: o.class, Owner: o.owner, Formerly: formerly})
+		}
+	}
+	hasName := func(f plan.FormerName) bool { return f.Name != "" }
+	return slices.DeleteFunc(all, func(d plan.DroppedObject) bool { return !slices.ContainsFunc(d.Formerly, hasName) })
+}
+
+// reassign keeps an accepted replacement in use after ALTER ... OWNER.
+func reassign(dropped []plan.DroppedObject, o object, owner string) {
+	isNamesake := func(f plan.FormerName) bool { return f.Schema == o.schema && f.Name == o.name }
+	for i, d := range dropped {
+		if d.Class == o.class && d.Owner == o.owner && slices.ContainsFunc(d.Formerly, isNamesake) {
+			dropped[i].Owner = owner
+		}
+	}
 }
 
 // object is a table, a column or a definition.
@@ -58,13 +92,16 @@ type object struct {
 type objectName struct {
 	schema, name string
 	variant      string // distinguishes the kinds of definitions, and overloads
+	class        plan.ObjectClass
+	owner        string
 }
 
 func tablesOf(m plan.Mirror) []object {
 	all := make([]object, len(m.Tables))
 	for i, t := range m.Tables {
 		if !t.Dropped {
-			all[i] = object{objectName{schema: t.Schema, name: t.Table}, t.ID, t.Formerly}
+			name := objectName{schema: t.Schema, name: t.Table, class: plan.RelationClass, owner: t.Owner}
+			all[i] = object{name, t.ID, t.Formerly}
 		}
 	}
 	return all
@@ -83,13 +120,14 @@ func columnsOf(t plan.MirrorTable) []object {
 
 func definitionsOf(m plan.Mirror) (all []object) {
 	for _, d := range m.Definitions {
-		all = append(all, object{objectName{d.Schema, d.Name, string(d.Kind) + d.Parameters}, d.ID, d.Formerly})
+		name := objectName{d.Schema, d.Name, string(d.Kind) + d.Parameters, d.Class(), d.Owner}
+		all = append(all, object{name, d.ID, d.Formerly})
 	}
 	return all
 }
 
 // matchObjects returns the position in before of each object in after, or -1. An object that has
-// vanished is continued by a new one of the same name, as after a restore from a dump.
+// vanished is continued by a new one of the same name and owner, as after a restore from a dump.
 func matchObjects(before, after []object) (positions []int) {
 	remains := map[string]bool{}
 	for _, o := range after {
@@ -123,7 +161,7 @@ type renamer struct {
 }
 
 // formerNames returns the earlier names of the successor of before[k]. k is -1 for a new object.
-func (r renamer) formerNames(before []object, k int, now object) (kept plan.FormerNames) {
+func (r renamer) formerNames(before []object, k int, now object) plan.FormerNames {
 	var was object
 	if k >= 0 {
 		was = before[k]
@@ -132,6 +170,10 @@ func (r renamer) formerNames(before []object, k int, now object) (kept plan.Form
 	if was.schema != now.schema || was.name != now.name {
 		all = append(all, plan.FormerName{Until: r.next, Schema: was.schema, Name: was.name})
 	}
+	return r.inUse(all)
+}
+
+func (r renamer) inUse(all plan.FormerNames) (kept plan.FormerNames) {
 	served := 0
 	for _, former := range all {
 		if older, _ := slices.BinarySearch(r.editions, former.Until); older > served {

@@ -54,6 +54,11 @@ func (x *execution) plainView(c *published.Catalog, r *namespace.Relation) (*bin
 	if stale != nil && c.Plan.Relation(plan.PlainViewRelation.ID(r.Target.Name)) == nil {
 		return nil, stale[0].Err()
 	}
+	for _, target := range s.Client.Bound.Targets() {
+		if err := c.Plan.CheckTarget(s.Client.Edition, target); err != nil {
+			return nil, err
+		}
+	}
 	if x.bound == nil {
 		x.bound = map[*parser.Ident]boundName{}
 	}

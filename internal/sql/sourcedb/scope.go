@@ -181,6 +181,9 @@ func (s scope) find(schema string, equal func(a, b string) bool, name string, ki
 			case equal(was, name) && equal(wasIn, schema):
 				known = append(known, d)
 			case equal(d.Name, name) && equal(d.Schema, schema):
+				if err := s.mirror.CheckReplacement(s.edition, d.Class(), d.Schema, d.Name, d.Owner); err != nil {
+					d.Problem = err.Error()
+				}
 				newer = append(newer, d)
 			}
 		}

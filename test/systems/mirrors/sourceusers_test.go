@@ -15,6 +15,7 @@ func TestDDLOfSourceUsers(t *testing.T) {
 	t.Run("widened source", func(t *testing.T) { testRelabelingOfAWidenedSource(t, server) })
 	t.Run("constant changes", func(t *testing.T) { testConstantDDL(t, server) })
 	t.Run("reused label", func(t *testing.T) { testReusedLabel(t, server) })
+	t.Run("replaced inputs", func(t *testing.T) { testReplacementsOfAnotherOwner(t, server) })
 }
 
 // awaitPhrase waits until the rows or the error of a query contain a phrase.
@@ -84,4 +85,38 @@ func testReusedLabel(t *testing.T, server *servertest.Postgres) {
 
 	r.send(strings.ReplaceAll(views, "ok", "fine"))
 	r.expect("set max_staleness = 0; select * from direct natural join plain natural join indirect", "2 3")
+}
+
+func testReplacementsOfAnotherOwner(t *testing.T, server *servertest.Postgres) {
+	const objects = `create view one as select 1 as x; create function two() returns int return 2;
+		create table three (x int primary key); insert into three values (3); create domain four as int;`
+	const drop = "drop view one; drop function two; drop table three; drop domain four;"
+	const views = `create or replace materialized view a as table one; create or replace view plain as table one;
+		create or replace materialized view b as select two(); create or replace materialized view c as table three;
+		create or replace materialized view d as select 4::four`
+	const refused = "select name from sabot_views where error like '%replacement belongs to the role%'"
+	const all = "set max_staleness = 0; select * from plain, a, b, c, d"
+	r := newTwins(t, server, objects+"create role thief; create role heir; grant create on schema public to thief")
+	r.send(views)
+	r.run()
+	migrate := func(statements string) {
+		r.job.Kill()
+		r.from.Exec(statements)
+		r.start()
+	}
+	r.start()
+	migrate(drop + "set role thief;" + objects + "reset role")
+	r.expect(refused, "a b c d")
+	r.expectError("table plain", "replacement belongs to the role")
+
+	migrate(drop + objects)
+	r.awaitPhrase(all, "1,1,2,3,4")
+	migrate("alter view one owner to heir")
+	r.expect(all, "1,1,2,3,4")
+
+	migrate(drop)
+	migrate("set role thief;" + objects + "reset role")
+	r.expect(refused, "a b c d")
+	r.send(views)
+	r.expect(all, "1,1,2,3,4")
 }
