@@ -19,6 +19,8 @@ type Mirror struct {
 	connectors.Defaults
 	Definitions []MirrorDefinition `json:"definitions,omitempty"` // oldest first
 	Dropped     []DroppedObject    `json:"dropped,omitempty"`
+	// Exclusions has the patterns that have matched definitions, perhaps under earlier names, by ID.
+	Exclusions map[string]string `json:"exclusions,omitempty"`
 }
 
 // MirrorDefinition is a view, a function or a type of a mirrored database. Its text is untrusted.

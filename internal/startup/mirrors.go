@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"reflect"
 	"slices"
 	"strings"
@@ -99,17 +100,21 @@ func planMirrors(ctx context.Context, env *Env, intent Intent, last *pb.Manifest
 // describe returns the record of a mirror, with the definitions of its database if statements may use them.
 func (p *mirrorPlanner) describe(ctx context.Context, m *mirror.Mirror, tables []mirror.Table) (plan.Mirror, error) {
 	now, was := mirror.Describe(m.Name, tables), p.was.MirrorOf(m.Name)
+	now.Exclusions = was.Exclusions
 	definer, ok := m.From.(connectors.Definer)
 	if !ok || (!m.IsOnDemand() && !p.env.Job.Outline.TakesRequests()) {
 		return now, nil
 	}
 	earlier := listedDefinitions(was)
-	now.Defaults, now.Definitions = was.Defaults, m.Admit(earlier)
 	if slices.Contains(p.unreachable, m.Name) {
+		now.Defaults = was.Defaults
+		now.Definitions, now.Exclusions = m.Admit(earlier, was.Exclusions)
+		maps.Copy(now.Exclusions, was.Exclusions) // The earlier listing lacks these objects.
 		return now, nil
 	}
 	defaults, listed, err := definer.Definitions(ctx, p.request(m), earlier)
-	now.Defaults, now.Definitions = defaults, m.Admit(listed)
+	now.Defaults = defaults
+	now.Definitions, now.Exclusions = m.Admit(listed, was.Exclusions)
 	return now, err
 }
 
@@ -310,7 +315,8 @@ func CheckMirror(ctx context.Context, env *Env, intent Intent, p *plan.Plan, man
 		return ErrRelisted
 	}
 	now, err := planner.describe(ctx, m, tables)
-	if err == nil && plan.Hash(now.Defaults, listedDefinitions(now)) != plan.Hash(was.Defaults, listedDefinitions(was)) {
+	differs := plan.Hash(now.Defaults, listedDefinitions(now)) != plan.Hash(was.Defaults, listedDefinitions(was))
+	if err == nil && (differs || !maps.Equal(now.Exclusions, was.Exclusions)) {
 		return ErrRelisted
 	}
 	return err

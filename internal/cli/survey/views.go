@@ -99,7 +99,8 @@ func (s *Survey) newTrial(job, name string) (*trial, error) {
 	tables := m.Decide(mirror.Facts{Listed: listed})
 	t := &trial{outline: outline, listing: mirror.Describe(name, tables), columns: map[string]*arrow.Schema{},
 		inputs: map[*View][]*View{}, byID: map[string]*View{}}
-	t.listing.Defaults, t.listing.Definitions = s.Defaults, m.Admit(s.definitions)
+	t.listing.Defaults = s.Defaults
+	t.listing.Definitions, _ = m.Admit(s.definitions, nil)
 	for _, table := range tables {
 		if table.Active() {
 			t.columns[m.SourceOf(table.MirrorTable, plan.MirrorQuery).Capabilities().Location] = table.Listing.Columns

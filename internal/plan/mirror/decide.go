@@ -231,9 +231,9 @@ func (m *Mirror) resolveCollisions(tables []Table, taken map[string]string) {
 }
 
 // Restart returns the part of an earlier mirror that a run must keep when it starts over: its
-// excluded columns.
+// excluded columns and definitions.
 func Restart(earlier plan.Mirror) plan.Mirror {
-	kept := plan.Mirror{Name: earlier.Name}
+	kept := plan.Mirror{Name: earlier.Name, Exclusions: earlier.Exclusions}
 	for _, t := range earlier.Tables {
 		if len(t.Excluded) > 0 || t.Suspect != nil {
 			kept.Tables = append(kept.Tables, plan.MirrorTable{Schema: t.Schema, Table: t.Table, Source: t.Source, Sink: t.Sink,

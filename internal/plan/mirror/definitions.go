@@ -1,27 +1,48 @@
 package mirror
 
 import (
-	"slices"
-
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/plan"
 )
 
 // Admit returns the definitions that the mirror's patterns allow. The option tables selects views
 // too. Functions and types are often in a schema without tables, so only exclude applies to them.
-func (m *Mirror) Admit(listed []connectors.Definition) (admitted []plan.MirrorDefinition) {
+// It also returns plan.Mirror.Exclusions, given the earlier ones.
+func (m *Mirror) Admit(listed []connectors.Definition, earlier map[string]string) (
+	admitted []plan.MirrorDefinition, exclusions map[string]string) {
+	exclusions = map[string]string{}
 	for _, d := range listed {
-		isExcluded := slices.ContainsFunc(m.exclude, func(p pattern) bool { return p.matches(d.Schema, d.Name) })
-		if isExcluded || (d.IsRelation() && !m.Matches(connectors.TableName{Schema: d.Schema, Table: d.Name})) {
+		if d.IsRelation() && !m.Matches(connectors.TableName{Schema: d.Schema, Table: d.Name}) {
 			continue
 		}
-		for _, column := range d.Columns {
-			if m.patternFor(connectors.TableName{Schema: d.Schema, Table: d.Name}, column) != "" {
-				d.Problem = "the mirror excludes its column " + column
-				d.SQL, d.Version = "", "" // The next listing reads it again, since the patterns may change.
-			}
+		pattern, problem := m.exclusionOf(d, earlier[d.ID])
+		if pattern != "" {
+			exclusions[d.ID] = pattern
+			d.Problem = problem
+			d.SQL, d.Version = "", "" // The next listing reads it again, since the patterns may change.
 		}
-		admitted = append(admitted, plan.MirrorDefinition{Definition: d})
+		if pattern == "" || d.IsRelation() {
+			admitted = append(admitted, plan.MirrorDefinition{Definition: d})
+		}
 	}
-	return admitted
+	return admitted, exclusions
+}
+
+// exclusionOf returns the pattern that excludes a definition or one of its columns, or "". The
+// problem applies only to a view.
+func (m *Mirror) exclusionOf(d connectors.Definition, earlier string) (pattern, problem string) {
+	for _, p := range m.exclude {
+		if p.matches(d.Schema, d.Name) {
+			return p.text, ""
+		}
+	}
+	for _, column := range d.Columns {
+		if pattern := m.patternFor(connectors.TableName{Schema: d.Schema, Table: d.Name}, column); pattern != "" {
+			return pattern, "the mirror excludes its column " + column
+		}
+	}
+	if m.hasPattern(earlier) {
+		return earlier, "the mirror excludes one of its columns, under the former name " + earlier
+	}
+	return "", ""
 }

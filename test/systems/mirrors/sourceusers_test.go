@@ -16,6 +16,7 @@ func TestDDLOfSourceUsers(t *testing.T) {
 	t.Run("constant changes", func(t *testing.T) { testConstantDDL(t, server) })
 	t.Run("reused label", func(t *testing.T) { testReusedLabel(t, server) })
 	t.Run("replaced inputs", func(t *testing.T) { testReplacementsOfAnotherOwner(t, server) })
+	t.Run("renamed secrets", func(t *testing.T) { testRenamedExcludedDefinitions(t, server) })
 }
 
 // awaitPhrase waits until the rows or the error of a query contain a phrase.
@@ -119,4 +120,18 @@ func testReplacementsOfAnotherOwner(t *testing.T, server *servertest.Postgres) {
 	r.expect(refused, "a b c d")
 	r.send(views)
 	r.expect(all, "1,1,2,3,4")
+}
+
+func testRenamedExcludedDefinitions(t *testing.T, server *servertest.Postgres) {
+	r := newTwins(t, server, `create function oracle.secret() returns text return 'swordfish';
+		create view logins as select 'swordfish' as password`)
+	r.from.Exec("alter function oracle.secret set schema public; alter view logins rename password to word")
+	for range 2 {
+		r.run()
+		r.expectError("select secret()", "there is no function")
+		r.expectError("table logins", "the mirror excludes one of its columns")
+	}
+	r.mirror = strings.Replace(r.mirror, ", 'oracle.*'", "", 1)
+	r.run()
+	r.expect("select secret()", "swordfish")
 }
