@@ -196,14 +196,18 @@ func printSurvey(w io.Writer, s *survey.Survey, hasLake bool) {
 func printViews(w io.Writer, views []*survey.View) {
 	var usable, others []string
 	for _, v := range views {
-		switch {
-		case v.Problem != "":
+		if v.Problem != "" {
 			others = append(others, v.Name+": "+v.Problem)
-		case len(v.Omitted) > 0:
-			usable = append(usable, v.Name+", without "+english.Plural(len(v.Omitted), "index", "indexes"))
-		default:
-			usable = append(usable, v.Name)
+			continue
 		}
+		line := v.Name
+		if len(v.Omitted) > 0 {
+			line += ", without " + english.Plural(len(v.Omitted), "index", "indexes")
+		}
+		if v.Keyless != "" {
+			line += ", once you have prepared " + v.Keyless
+		}
+		usable = append(usable, line)
 	}
 	printList(w, fmt.Sprintf("Sabot can keep %d of the database's %s current. The statements are in views.sql:",
 		len(usable), english.Plural(len(views), "materialized view", "")), usable)

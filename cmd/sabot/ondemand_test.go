@@ -91,7 +91,8 @@ func TestInitFindsMaterializedViews(t *testing.T) {
 	t.Chdir(t.TempDir())
 	const repair = "alter table public.orders replica identity full"
 	says(t, 0, []string{"init", "--from", db.URL, "shop"}, "Views can read 0 tables. ", repair,
-		"2 of the database's 6 materialized views", "reports.days reports.best", "public.sample: ", "public.counted: ",
+		"2 of the database's 6 materialized views", "public.sample: ", "public.counted: ",
+		"reports.days, once you have prepared public.orders reports.best, once",
 		"it is written in PL/pgSQL", `public.stolen: it would read public.orders for the role "mallory"`)
 	db.Exec(repair)
 	t.Chdir("shop")

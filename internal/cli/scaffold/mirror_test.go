@@ -71,7 +71,7 @@ func TestProjectsWithAMirror(t *testing.T) {
 		},
 		"select": {
 			tables: tables{listed(t, 1, 0, "public.it's id:int64 ${secret}_token:string")},
-			has:    []string{`CREATE MIRROR "select"`},
+			has:    []string{`CREATE MIRROR "select"`, ".$*{secret}_token"},
 			lacks:  []string{"VIEW", "${secret}"},
 		},
 		"empty": {lacks: []string{"WITH", "VIEW"}},

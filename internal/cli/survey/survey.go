@@ -270,7 +270,8 @@ func exclusionsOf(t connectors.ListedTable) (all []Exclusion) {
 
 var (
 	plainName = regexp.MustCompile(`^[a-z0-9_]+$`)
-	notInWord = regexp.MustCompile(`\W+`)
+	// unquoted keeps $ and {, so that its wildcards match no ordinary name.
+	unquoted = strings.NewReplacer("${", "$*{", ".", "*", `"`, "*")
 )
 
 // patternOf returns the part of a pattern that matches a name.
@@ -279,7 +280,7 @@ func patternOf(name string) string {
 	case plainName.MatchString(name):
 		return name
 	case strings.Contains(name, "${"): // a job would take it for a variable
-		return notInWord.ReplaceAllString(name, "*")
+		return unquoted.Replace(name)
 	}
 	return `"` + strings.ReplaceAll(name, `"`, `""`) + `"`
 }

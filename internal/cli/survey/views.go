@@ -25,13 +25,14 @@ import (
 )
 
 // View is a materialized view of the database. Any of its users may have chosen the names, so Name,
-// Problem and Omitted are single lines without control characters.
+// Problem, Omitted and Keyless are single lines without control characters.
 type View struct {
 	Name    string
 	Problem string // why a job cannot keep it current; empty if it can
 	// Statements create its schema, the view and its indexes. They have no semicolons.
 	Statements []string
 	Omitted    []string // the indexes that a job would refuse, with the reasons
+	Keyless    string   // the tables that first need their Finding.KeySQL, separated by commas
 }
 
 // ownStatements counts the View.Statements that precede those for indexes.
@@ -73,6 +74,7 @@ type trial struct {
 	views   []*View                  // in dependency order
 	inputs  map[*View][]*View
 	byID    map[string]*View
+	keyless []plan.Target
 }
 
 func (s *Survey) newTrial(job, name string) (*trial, error) {
@@ -91,14 +93,16 @@ func (s *Survey) newTrial(job, name string) (*trial, error) {
 		return nil, err
 	}
 	listed := slices.Clone(s.listed)
-	for i := range listed {
-		if listed[i].KeySQL != nil {
+	var keyless []plan.Target
+	for i, table := range listed {
+		if table.KeySQL != nil {
+			keyless = append(keyless, plan.Target{Mirror: name, Schema: table.Name.Schema, Name: table.Name.Table})
 			listed[i].Problem = ""
 		}
 	}
 	tables := m.Decide(mirror.Facts{Listed: listed})
 	t := &trial{outline: outline, listing: mirror.Describe(name, tables), columns: map[string]*arrow.Schema{},
-		inputs: map[*View][]*View{}, byID: map[string]*View{}}
+		inputs: map[*View][]*View{}, byID: map[string]*View{}, keyless: keyless}
 	t.listing.Defaults = s.Defaults
 	t.listing.Definitions, _ = m.Admit(s.definitions, nil)
 	for _, table := range tables {
@@ -144,7 +148,24 @@ func (t *trial) viewOf(d plan.MirrorDefinition) *View {
 			v.Problem = oneLine(err.Error())
 		}
 	}
+	v.Keyless = oneLine(strings.Join(t.keylessInputs(d), ", "))
 	return v
+}
+
+func (t *trial) keylessInputs(d plan.MirrorDefinition) (names []string) {
+	if t.keyless == nil {
+		return nil
+	}
+	described, err := sourcedb.Describe(t.listing, d.Schema, d.Name)
+	if err != nil { // The compilation reports it.
+		return nil
+	}
+	for _, table := range t.keyless {
+		if slices.Contains(described.Tables, table) {
+			names = append(names, table.Schema+"."+table.Name)
+		}
+	}
+	return names
 }
 
 // compile removes the statements that the job refuses from some views, and reports whether there are any.
