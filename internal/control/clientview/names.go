@@ -152,7 +152,10 @@ func (e *editor) ownView(name []parser.Ident) (string, *plan.Refusal) {
 	}}
 	r, _ := e.names().Resolve(scope, parts) // only the names of mirrored tables can be ambiguous
 	at := name[0].Start
-	switch {
+	switch other, _ := e.names().Resolve(namespace.Scope{Path: schemas}, parts); {
+	case r == nil && other != nil && other.Kind == namespace.DatabaseView: // IF EXISTS skips it, as dbt expects.
+		return "", refusal(sqlstate.UndefinedTable, at, "%s.%s is a view of the mirrored database: change it there",
+			other.Schema, other.Name)
 	case r == nil:
 		return "", refusal(sqlstate.UndefinedTable, at, "job %s has no view %q", e.Manifest.Job, parts[len(parts)-1].Name)
 	case r.IsMirrored():

@@ -72,7 +72,7 @@ func (k *block) replace(tree parser.Expr) (e plan.Expr, ok bool) {
 		return k.parameter(n, k.env.Parameters[n.Number-1]), true
 	case *parser.Star:
 		if name, ok := n.Of.(*parser.Name); ok {
-			return k.expr(name), true
+			return k.expr(k.withoutSchema(name)), true
 		}
 		k.fail(n, sqlstate.SyntaxError, "* can only be an item of the select list")
 	case *parser.Cast:

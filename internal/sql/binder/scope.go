@@ -183,6 +183,10 @@ func (b *Binder) noteBareNames(q *parser.Query) {
 					expanded[star.Of] = true
 				}
 			}
+		case *parser.Star:
+			if name, ok := n.Of.(*parser.Name); ok && !expanded[name] {
+				b.bare[strings.ToLower(name.Parts[len(name.Parts)-1].Name)] = true
+			}
 		case *parser.Name:
 			if len(n.Parts) == 1 && !expanded[n] {
 				b.bare[strings.ToLower(n.Parts[0].Name)] = true

@@ -50,6 +50,24 @@ func (k *block) expand(star *parser.Star) (items []item) {
 	return items
 }
 
+// withoutSchema shortens the name in schema.table.*, unless it may denote a nested column.
+func (k *block) withoutSchema(name *parser.Name) *parser.Name {
+	if len(name.Parts) != 2 || k.tableNamed(name) == nil {
+		return name
+	}
+	for s := k.scope; s != nil; s = s.outer {
+		for _, part := range name.Parts {
+			if Find(s.columns, outputName, part) != nil {
+				return name
+			}
+		}
+		if s.table(name.Parts[0]) != nil {
+			return name
+		}
+	}
+	return &parser.Name{Span: name.Span, Parts: name.Parts[1:]}
+}
+
 func (k *block) tableNamed(tree parser.Expr) *table {
 	name, ok := tree.(*parser.Name)
 	for s := k.scope; ok && len(name.Parts) <= 2 && s != nil; s = s.outer {

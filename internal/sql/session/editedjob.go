@@ -166,7 +166,9 @@ func (x *execution) draftOf(c *published.Catalog) (*namespace.Catalog, plan.Scri
 
 // hasObject reports whether a schema of the search path leads to a view or a client's index.
 func hasObject(names *namespace.Catalog, script plan.Script, schema string, id parser.Ident) bool {
-	isView := func(r *namespace.Relation) bool { return r.Kind == namespace.Materialized || r.Statement != nil }
+	isView := func(r *namespace.Relation) bool {
+		return r.Kind == namespace.Materialized || r.Kind == namespace.DatabaseView || r.Statement != nil
+	}
 	r, _ := names.Resolve(namespace.Scope{Path: []string{schema}, Sees: isView}, parser.Identifiers([]parser.Ident{id}))
 	return r != nil || slices.ContainsFunc(script, func(s plan.Statement) bool { return s.Client.Index == id.Normalized() })
 }

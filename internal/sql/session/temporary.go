@@ -59,13 +59,18 @@ func (x *execution) requireTemporary(ctx context.Context) error {
 	default:
 		return nil
 	}
-	if !isTemporary && kind == "table" {
+	if _, isView := x.Tree.(*parser.CreateView); !isTemporary && !isView {
 		c, err := x.databaseCatalog(ctx)
 		if x.isTemporary(ctx, err) {
 			return err
 		}
-		if c != nil && c.Plan.TakesRequests() {
+		switch {
+		case c == nil || !c.Plan.TakesRequests():
+		case kind == "table":
 			durable = "To store the rows of a query in the job, write CREATE MATERIALIZED VIEW"
+		default:
+			durable = "To use it in the job's views, create it in the job's script, or in a Postgres database that " +
+				"the job mirrors"
 		}
 	}
 	if !isTemporary {

@@ -17,6 +17,7 @@ func TestDDLOfSourceUsers(t *testing.T) {
 	t.Run("reused label", func(t *testing.T) { testReusedLabel(t, server) })
 	t.Run("replaced inputs", func(t *testing.T) { testReplacementsOfAnotherOwner(t, server) })
 	t.Run("renamed secrets", func(t *testing.T) { testRenamedExcludedDefinitions(t, server) })
+	t.Run("advice", func(t *testing.T) { testAdviceAboutDefinitions(t, server) })
 }
 
 // awaitPhrase waits until the rows or the error of a query contain a phrase.
@@ -134,4 +135,15 @@ func testRenamedExcludedDefinitions(t *testing.T, server *servertest.Postgres) {
 	r.mirror = strings.Replace(r.mirror, ", 'oracle.*'", "", 1)
 	r.run()
 	r.expect("select secret()", "swordfish")
+}
+
+func testAdviceAboutDefinitions(t *testing.T, server *servertest.Postgres) {
+	r := newTwins(t, server, "create view large as table orders")
+	r.connectServer()
+	r.expectError("create function one() returns int return 1", "in a Postgres database that the job mirrors")
+	r.expectError("drop view large", "public.large is a view of the mirrored database")
+	r.send("drop view if exists large")
+	const rows = "select to_jsonb(public.users.*) ->> 'name', (to_jsonb(public.users.*) is null)::int " +
+		"from orders left join public.users using (id)"
+	r.expect(rows, ",1 Ann,0 Bob,0")
 }
