@@ -14,10 +14,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/apache/arrow-go/v18/arrow"
+
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/internal/base/clock"
 	"github.com/sabot-stream/sabot/internal/control/request"
 	"github.com/sabot-stream/sabot/internal/control/savepoint"
+	"github.com/sabot-stream/sabot/internal/rows/schemacodec"
 	"github.com/sabot-stream/sabot/internal/sql/session"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/run"
@@ -382,4 +385,37 @@ func TestFollowersOfAFailedViewWarnTheirReaders(t *testing.T) {
 	s.await("its readers are warned", func() bool { return strings.Contains(c.try("table f.v"), "may omit rows") })
 	c.try("create or replace materialized view shop.a as select cents from orders")
 	s.await("the warning ends", func() bool { return c.try("table f.v") == "60" })
+}
+
+// The view compiles against the recorded columns of its table, but the source has lost one of them.
+func TestAViewThatDoesNotFitItsSourceIsSetAside(t *testing.T) {
+	tier.Integration(t)
+	s := newShop(t, takesViews+ownView)
+	s.write("notes", `{"a": "x", "b": "y"}`)
+	s.script += "create table notes with (connector = 'file', url = '" + s.folder + "/notes-*.jsonl', watch = '1h');"
+	s.start()
+	c := s.connect()
+	c.do("create materialized view shop.a as select a from notes; create materialized view shop.b as select b from notes")
+	s.stop()
+
+	manifest, version, err := s.store.Read(s.Context())
+	s.must(err)
+	manifest = checkpoint.TakeOver(manifest)
+	for _, source := range manifest.Sources {
+		if strings.HasPrefix(source.Name, "notes") {
+			schema, err := schemacodec.Decode(source.Schema)
+			s.must(err)
+			source.Schema = schemacodec.Encode(arrow.NewSchema(schema.Fields()[:1], nil))
+		}
+	}
+	_, err = s.store.Commit(s.Context(), manifest, version)
+	s.must(err)
+
+	// The view reads a stream, so its state needs consent. A short run reports its failed views.
+	err = s.runOnce(func(o *run.Options) { o.AllowStateLoss = true })
+	if failed := checkpoint.FailedResults(s.manifest()); len(failed) != 1 || failed[0].Name != "b" {
+		t.Fatalf("got the failed results %v after %v", failed, err)
+	}
+	s.start()
+	c.want("table shop.total; table shop.a", "60 x")
 }
