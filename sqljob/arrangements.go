@@ -9,6 +9,7 @@ import (
 
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/planner"
+	"github.com/sabot-stream/sabot/internal/rows/schemacodec"
 	"github.com/sabot-stream/sabot/internal/sql/algebra"
 	"github.com/sabot-stream/sabot/internal/sql/lower"
 )
@@ -259,8 +260,18 @@ func (p provider) create(wanted *plan.Arrangement, source string) *plan.Arrangem
 	return &a
 }
 
-// canProvide reports whether the stored rows of a source have, or can get, a column of a table.
-func (c *compiler) canProvide(source string, t *algebra.Table, column string) bool {
+// canProvide reports whether the stored rows of a source have, or can get, some columns of a table.
+func (c *compiler) canProvide(source string, t *algebra.Table, columns ...string) bool {
 	stored, isStored := c.Stored[source]
-	return isStored && c.sources[t].isStoredIn(stored, []string{column}, len(c.Resnapshot) == 0)
+	extends := len(c.Resnapshot) == 0 // a start that reads tables again may give their columns other types
+	if !isStored || !c.sources[t].isStoredIn(stored, columns, extends) {
+		return false
+	}
+	// The reader would get the recorded types. These are outdated if the source has followed a
+	// migration while it only stood in for a twin.
+	recorded, err := schemacodec.Decode(c.EarlierInput(source).Columns.Schema)
+	if err != nil { // An edit has added the source, so it will be described anew.
+		return true
+	}
+	return c.sources[t].isStoredIn(plan.StoredTable{Columns: recorded, Source: recorded}, columns, true)
 }

@@ -363,10 +363,9 @@ func (c *compiler) storedSource(t *algebra.Table, columns []string) string {
 	if c.sources[t] == nil || !t.Changing {
 		return ""
 	}
-	extends := len(c.Resnapshot) == 0 // a start that reads tables again may give their columns other types
 	for _, name := range slices.Sorted(maps.Keys(c.Stored)) {
 		isSame := c.EarlierInput(name).Table == t.ID && !slices.Contains(c.Resnapshot, name)
-		if isSame && c.sources[t].isStoredIn(c.Stored[name], columns, extends) {
+		if isSame && c.canProvide(name, t, columns...) {
 			return name
 		}
 	}
