@@ -8,7 +8,8 @@
 //
 //   - A [Catalog] is a pure function of a plan, and is immutable.
 //   - A view hides a mirrored relation of the same schema and name, so nothing that happens in the
-//     source database can take a name from a view. The script's views also hide those in public.
+//     source database can take a name from a view.
+//   - A name without a schema means a view of the script rather than a mirrored relation in public.
 //   - Each view has a [Key], by which checkpoints, commands and other jobs know it.
 //
 // The package does not remember what a name has meant. Statements store that as plan.Bindings.
@@ -235,7 +236,7 @@ func (c *Catalog) Resolve(s Scope, name []plan.Identifier) (*Relation, error) {
 func (c *Catalog) search(s Scope, schemas []string, id plan.Identifier) (*Relation, error) {
 	listed := Scope{Sees: func(r *Relation) bool { return r.Kind != CopiedTable && s.sees(r) }}
 	for _, schema := range schemas {
-		if r, err := c.In(listed, plan.Identifier{Name: schema, Quoted: true}, id); r != nil || err != nil {
+		if r, err := c.OnPath(listed, schema, id); r != nil || err != nil {
 			return r, err
 		}
 	}
@@ -246,9 +247,6 @@ func (c *Catalog) search(s Scope, schemas []string, id plan.Identifier) (*Relati
 func (c *Catalog) In(s Scope, schema, id plan.Identifier) (*Relation, error) {
 	var found []*Relation
 	for _, r := range c.byName[strings.ToLower(id.Name)] {
-		if r.IsMirrored() && r.Kind != CopiedTable && r.Schema == Public && c.hasScriptView(s, id.Name) {
-			continue // Readers reach the script's views through public too.
-		}
 		if matches(schema, r.Schema) && matches(id, r.Name) && s.sees(r) {
 			found = append(found, r)
 		}
@@ -265,9 +263,18 @@ func (c *Catalog) In(s Scope, schema, id plan.Identifier) (*Relation, error) {
 	return nil, nil
 }
 
-func (c *Catalog) hasScriptView(s Scope, name string) bool {
-	r := c.Find(plan.Target{Name: name})
-	return r != nil && r.Kind == Materialized && r.Statement == nil && s.sees(r)
+// OnPath is In for a name without a schema, and one schema of the search path.
+func (c *Catalog) OnPath(s Scope, schema string, id plan.Identifier) (*Relation, error) {
+	r, err := c.In(s, plan.Identifier{Name: schema, Quoted: true}, id)
+	if r == nil || !r.IsMirrored() || schema != Public {
+		return r, err
+	}
+	// Any user of the database may have created r, to replace the view for its readers.
+	view := c.Find(plan.Target{Name: id.Name})
+	if s.sees(view) && view.Kind == Materialized && view.Statement == nil {
+		return view, nil
+	}
+	return r, nil
 }
 
 // IsListed reports whether the schema and the name of a relation denote that relation.

@@ -23,11 +23,12 @@ func TestResolve(t *testing.T) {
 		return m
 	}
 	c := namespace.Of(&plan.Plan{
-		Job:    "shop",
-		Script: plan.Script{{View: "total"}, view("public", "r"), view("app", "hidden"), view("", "own")},
+		Job: "shop",
+		Script: plan.Script{{View: "total"}, {View: "paid"},
+			view("public", "r"), view("app", "hidden"), view("", "own")},
 		Mirrors: []plan.Mirror{
 			mirror("pg", "app.hidden", "app.items", "app.orders", "public.Users", "public.orders", "x.both",
-				"public.total", "public.Total"),
+				"public.paid"),
 			mirror("my", "x.both", "x.carts"),
 		},
 	}, nil)
@@ -43,7 +44,8 @@ func TestResolve(t *testing.T) {
 		"app.hidden":          "app.hidden",
 		"total":               "total",
 		"public.total":        "total",
-		"pg.public.total":     "pg public total",
+		"paid":                "paid",
+		"public.paid":         "pg public paid",
 		"shop.r":              "r",
 		"public.own":          "",
 		"my.x.both":           "my x both",

@@ -8,7 +8,6 @@ import (
 	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/parser"
-	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/plan/namespace"
 	"github.com/sabot-stream/sabot/internal/sql/published"
 	"github.com/sabot-stream/sabot/objstore"
@@ -245,7 +244,7 @@ func (x *execution) searchAlongPath(ctx context.Context, name []parser.Ident, op
 	var jobs []string
 	for _, schema := range x.searchPath() {
 		find := func(c *published.Catalog) (*namespace.Relation, error) {
-			return c.In(c.Scope(), plan.Identifier{Name: schema, Quoted: true}, parser.Identifiers(name)[0])
+			return c.OnPath(c.Scope(), schema, parser.Identifiers(name)[0])
 		}
 		var job string
 		if schema == namespace.Public && x.isLocal(name) {
