@@ -61,6 +61,11 @@ func (o ApplyOutcome) String() string {
 //
 // The manifest must be a Draft of the committed one. Apply does not modify the reports.
 func Apply(manifest *pb.Manifest, reports ...*pb.Report) ApplyOutcome {
+	return ApplyHolding(manifest, nil, reports...)
+}
+
+// ApplyHolding is like Apply, but does not end the builds of some operators.
+func ApplyHolding(manifest *pb.Manifest, held []string, reports ...*pb.Report) ApplyOutcome {
 	if !complete(manifest, reports) {
 		return ApplyOutcome{Reason: Incomplete}
 	}
@@ -81,7 +86,7 @@ func Apply(manifest *pb.Manifest, reports ...*pb.Report) ApplyOutcome {
 	if err := checkTogether(manifest, reports); err != nil {
 		return ApplyOutcome{Reason: BadContent, Detail: err.Error()}
 	}
-	applyAll(manifest, all)
+	applyAll(manifest, all, held)
 	return ApplyOutcome{Dropped: dropped(manifest, reports)}
 }
 

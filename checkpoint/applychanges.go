@@ -13,10 +13,11 @@ import (
 )
 
 // applyAll changes the manifest. It cannot fail, because everything has been checked before.
-func applyAll(manifest *pb.Manifest, all []*applier) {
+func applyAll(manifest *pb.Manifest, all []*applier, held []string) {
 	index := newObjectIndex(manifest)
 	unshareOperators(manifest, all)
 	unfinished := unfinishedInputOf(all)
+	unfinished.held = held
 	holdViews(manifest, unfinished)
 	copies := copiesBySink(manifest)
 	ended := !slices.ContainsFunc(manifest.Sources, (*pb.Source).GetLive)

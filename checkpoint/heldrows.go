@@ -27,6 +27,7 @@ type unfinishedInput struct {
 	open          []string            // as in pb.OpenTransaction.Sources
 	copying       []string            // as in pb.Manifest
 	awaits        map[string][]string // by operator: the copying sources upstream
+	held          []string            // as for ApplyHolding
 }
 
 func unfinishedInputOf(all []*applier) unfinishedInput {
@@ -46,7 +47,7 @@ func unfinishedInputOf(all []*applier) unfinishedInput {
 
 // holds reports whether the output of an operator must not be shown yet.
 func (u unfinishedInput) holds(operator string) bool {
-	return u.inTransaction || u.awaits[operator] != nil
+	return u.inTransaction || u.awaits[operator] != nil || slices.Contains(u.held, operator)
 }
 
 // holdViews records the unfinished input of a checkpoint, before that changes any table.

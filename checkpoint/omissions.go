@@ -1,6 +1,9 @@
 package checkpoint
 
 import (
+	"fmt"
+	"slices"
+
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/plan"
@@ -99,4 +102,35 @@ func DecodeOmission(o *pb.Omission) connectors.Omission {
 		return connectors.Omission{}
 	}
 	return connectors.Omission{Rows: o.Rows, Reason: o.Reason, Late: o.Late, Gaps: o.Gaps, Uncertain: o.Uncertain}
+}
+
+// DescribeFailingRow returns why the query of a view fails on some row, or "". It ignores the rows
+// that are missing from the views which the query reads, and the records of streams, which nobody
+// can correct.
+func DescribeFailingRow(manifest *pb.Manifest, p *plan.Plan, view *plan.Node) (problem string) {
+	reads, isInput := p.ViewsReadBy(view.Name), map[*plan.Node]bool{}
+	for _, n := range p.Nodes {
+		if n.View != nil && n != view && slices.Contains(reads, n.View.Name) {
+			p.WalkUpstream(n, func(x *plan.Node) bool {
+				isNew := !isInput[x]
+				isInput[x] = true
+				return isNew
+			})
+		}
+	}
+	isVariable := func(source *plan.Node) bool { return !source.Source.Constant }
+	p.WalkUpstream(view, func(n *plan.Node) bool {
+		if isInput[n] || problem != "" {
+			return false
+		}
+		counts := OperatorOf(manifest, n.Name)
+		if rows, cause := Failing(counts); rows > 0 {
+			problem = fmt.Sprintf("%s, as in %s. Correct the rows at their source, or guard the expression with CASE "+
+				"or WHERE", cause.Reason, cause.Example)
+		} else if counts.GetDead() > 0 && !slices.ContainsFunc(p.SourcesOf(n), isVariable) {
+			problem = counts.Reason
+		}
+		return true
+	})
+	return CauseForReaders(manifest, problem)
 }

@@ -194,7 +194,7 @@ func (m *Machine) applyCheckpoint(body *pb.Manifest, c *commitInFlight) {
 		m.garbage[k] = true
 	}
 	// Nothing is committed in this case, so that a corrected job reads these records again.
-	err := cmp.Or(m.checkFirstBuilds(body), m.tooManyBad(body, reports...), m.tooManyFailing(body, reports))
+	err := cmp.Or(m.checkFirstBuilds(body, reports), m.tooManyBad(body, reports...), m.tooManyFailing(body, reports))
 	if err != nil {
 		m.fail(err, rejectionsOf(err), "too many bad records")
 	} else if err := vanishedColumn(body); err != nil {

@@ -97,13 +97,18 @@ func (m *Machine) applyAsPartial(manifest *pb.Manifest, reports []*pb.Report) ch
 		m.log(true, "too many rows fail: results are held back until the job has caught up with its input, "+
 			"and it stops unless the rows are repaired by then")
 	}
-	proto.Reset(manifest)
-	proto.Merge(manifest, m.manifest)
-	manifest.Nonce = ""
+	m.resetDraft(manifest)
 	for _, r := range reports {
 		r.Partial = true
 	}
 	return m.apply(manifest, reports...)
+}
+
+// resetDraft discards the changes of the next manifest.
+func (m *Machine) resetDraft(manifest *pb.Manifest) {
+	proto.Reset(manifest)
+	proto.Merge(manifest, m.manifest)
+	manifest.Nonce = ""
 }
 
 func asserts(manifest *pb.Manifest, name string) bool {

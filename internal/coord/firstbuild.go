@@ -15,8 +15,10 @@ import (
 // its view or unique index is not committed if a single row fails, and the next start undoes the
 // statement. Later failures only cause warnings, because the source has already committed them.
 
-// checkFirstBuilds returns an operatorError if the next manifest ends such a build with failing rows.
-func (m *Machine) checkFirstBuilds(next *pb.Manifest) error {
+// checkFirstBuilds returns an operatorError if the next manifest, to which the reports are applied,
+// ends such a build with failing rows. If no term can follow to undo the statement, it keeps these
+// builds open instead, so that the next process finds their failures.
+func (m *Machine) checkFirstBuilds(next *pb.Manifest, reports []*pb.Report) error {
 	if !checkpoint.HasUnfinishedResults(m.manifest) || checkpoint.SourceOf(next, plan.RequestsSource) == nil {
 		return nil
 	}
@@ -24,6 +26,7 @@ func (m *Machine) checkFirstBuilds(next *pb.Manifest) error {
 	if err != nil {
 		return err
 	}
+	var held []string
 	for _, n := range p.Nodes {
 		view := n
 		if n.Index != nil {
@@ -36,7 +39,7 @@ func (m *Machine) checkFirstBuilds(next *pb.Manifest) error {
 		if n.Index != nil {
 			problem = describeDuplicate(next, p, n)
 		} else {
-			problem = checkpoint.CauseForReaders(m.manifest, describeFailingRow(next, p, n))
+			problem = checkpoint.DescribeFailingRow(next, p, n)
 		}
 		if problem == "" {
 			continue
@@ -45,6 +48,16 @@ func (m *Machine) checkFirstBuilds(next *pb.Manifest) error {
 		if m.canSetAside(rejectionsOf(err)) { // No client may make the job fail.
 			return err
 		}
+		if m.stopsOnRequest() || m.set.Containment == nil {
+			held = append(held, n.Name)
+			if !isBuilt(m.manifest, view, view) { // In a new run, an index has no build of its own.
+				held = append(held, view.Name)
+			}
+		}
+	}
+	if held != nil {
+		m.resetDraft(next)
+		checkpoint.ApplyHolding(next, held, reports...) // Apply has accepted the reports.
 	}
 	return nil
 }
@@ -70,37 +83,6 @@ func describeDuplicate(manifest *pb.Manifest, p *plan.Plan, index *plan.Node) st
 		return ""
 	}
 	return fmt.Sprintf("could not create unique index %q: %s is duplicated", index.Index.Name, cause.Example)
-}
-
-// describeFailingRow returns why the query of a view fails on some row, or "". It ignores the rows
-// that are missing from the views which the query reads, and the records of streams, which nobody
-// can correct.
-func describeFailingRow(manifest *pb.Manifest, p *plan.Plan, view *plan.Node) (problem string) {
-	reads, isInput := p.ViewsReadBy(view.Name), map[*plan.Node]bool{}
-	for _, n := range p.Nodes {
-		if n.View != nil && n != view && slices.Contains(reads, n.View.Name) {
-			p.WalkUpstream(n, func(x *plan.Node) bool {
-				isNew := !isInput[x]
-				isInput[x] = true
-				return isNew
-			})
-		}
-	}
-	isVariable := func(source *plan.Node) bool { return !source.Source.Constant }
-	p.WalkUpstream(view, func(n *plan.Node) bool {
-		if isInput[n] || problem != "" {
-			return false
-		}
-		counts := checkpoint.OperatorOf(manifest, n.Name)
-		if rows, cause := checkpoint.Failing(counts); rows > 0 {
-			problem = fmt.Sprintf("%s, as in %s. Correct the rows at their source, or guard the expression with CASE "+
-				"or WHERE", cause.Reason, cause.Example)
-		} else if counts.GetDead() > 0 && !slices.ContainsFunc(p.SourcesOf(n), isVariable) {
-			problem = counts.Reason
-		}
-		return true
-	})
-	return problem
 }
 
 // checksUniqueness reports whether the failures of an operator are duplicates in a unique index. Its
