@@ -44,6 +44,7 @@ type Change struct {
 	Touched  []string   // the views whose statements have changed, or that are built again
 	Built    []string   // those of them that the request has created, replaced or indexed
 	Awaited  []string   // Built, and the views that the request would have created if they did not exist
+	Replaced []string   // the materialized views that it has replaced, perhaps by the same query
 	Retried  []string   // the views that are built again even if their query is unchanged
 	Notices  [][]string // for each statement
 	Renames  bool       // a view has another name, which the undos of earlier requests do not know
@@ -52,16 +53,21 @@ type Change struct {
 
 // Apply returns the script after a request. It does no I/O, and binds no query. The error is a *plan.Refusal.
 func Apply(job Job, r request.Request) (Change, error) {
+	return Change{Script: job.Script}.Continue(job, r)
+}
+
+// Continue is like Apply, given its result c for the first statements of the same request and job.
+func (c Change) Continue(job Job, r request.Request) (Change, error) {
 	if refusal := request.Clients.Check(r); refusal != nil {
 		return Change{}, refusal
 	}
 	if len(r.Statements) > maxStatements {
 		return Change{}, refusal(sqlstate.LimitExceeded, 0, "a transaction can have at most %d statements", maxStatements)
 	}
-	e := editor{Stored: job.Stored, Manifest: job.Manifest, request: r}
-	e.Script = slices.Clone(job.Script)
+	e := editor{Stored: job.Stored, Manifest: job.Manifest, Change: c.clone(), request: r}
 	edition := job.Stored.NextEdition()
-	for i, s := range r.Statements {
+	for i := len(c.Notices); i < len(r.Statements); i++ {
+		s := r.Statements[i]
 		e.Notices = append(e.Notices, nil)
 		e.origin = plan.Client{Request: r.ID, Position: i, Zone: s.Zone, Path: s.Path, Follows: s.Follows}
 		e.origin.Edition = edition
@@ -74,6 +80,15 @@ func Apply(job Job, r request.Request) (Change, error) {
 		return Change{}, err
 	}
 	return e.Change, nil
+}
+
+func (c Change) clone() Change {
+	c.Script = append(make(plan.Script, 0, len(c.Script)+1), c.Script...) // Most statements add one.
+	c.Notices = slices.Clone(c.Notices)
+	for _, views := range []*[]string{&c.Touched, &c.Built, &c.Awaited, &c.Replaced, &c.Retried} {
+		*views = slices.Clone(*views)
+	}
+	return c
 }
 
 // Parse returns the tree of a client's statement.
@@ -212,6 +227,9 @@ func (e *editor) createView(text string, c *parser.CreateView) *plan.Refusal {
 	default:
 		if changes, err = e.replaceView(i, s, c, readsSame(e.Script[i], inputs)); err != nil {
 			return err
+		}
+		if s.View != "" {
+			addTo(&e.Replaced, view)
 		}
 	}
 	if s.View != "" {
@@ -459,7 +477,10 @@ func (e *editor) removeViews(named, cascaded []string) {
 
 func (e *editor) checkSize() *plan.Refusal {
 	views, bytes := 0, 0
-	for _, s := range e.Script.OfClients() {
+	for _, s := range e.Script {
+		if !s.IsFromClient() {
+			continue
+		}
 		bytes += len(s.Text) + len(s.Client.Zone) + len(s.Client.Follows) + len(s.Client.Path) + len(s.Client.Inputs)
 		if s.IsClientView() || s.IsSchema() {
 			views++

@@ -28,7 +28,10 @@ type jobEdit struct {
 	request    request.Request
 	statements []Statement // for the positions of errors
 	needsJob   bool        // it is an error if the job does not answer
-	draft      plan.Script // after the statements; nil if only the job can tell
+	// draft is the effect of the accepted statements on the plan basis. It has no script if only
+	// the job can tell.
+	draft clientview.Change
+	basis *plan.Plan
 }
 
 // with returns the edit with a further statement. The receiver may be nil.
@@ -95,7 +98,12 @@ type storedJob struct {
 func (j storedJob) apply(e *jobEdit) (clientview.Change, error) {
 	r := e.request
 	r.ID = "draft"
-	change, err := clientview.Apply(clientview.Job{Stored: j.plan, Manifest: j.manifest, Script: j.plan.Script}, r)
+	apply := clientview.Apply
+	// dbt sends a comment for each column. Only COMMIT needs to apply all of them again.
+	if e.basis == j.plan && e.draft.Script != nil && len(e.draft.Notices) < len(r.Statements) {
+		apply = e.draft.Continue
+	}
+	change, err := apply(clientview.Job{Stored: j.plan, Manifest: j.manifest, Script: j.plan.Script}, r)
 	if refusal, ok := errors.AsType[*plan.Refusal](err); ok {
 		return change, e.locate(refusal)
 	}
@@ -161,7 +169,7 @@ func (x *execution) editJob(ctx context.Context) (tag string, isEdit bool, err e
 	if x.deferred == nil {
 		change, err = x.submit(ctx, job, e)
 	} else if change, _, err = x.try(ctx, job, e); err == nil {
-		e.draft = change.Script
+		e.draft, e.basis = change, job.plan
 		x.deferred.pending = e
 	}
 	if err == nil && len(change.Notices) == len(e.statements) {
@@ -287,6 +295,9 @@ func (x *execution) checkEdit(job storedJob, name []parser.Ident) error {
 // followedViews returns plan.Client.Follows for the statement: the views of other jobs that it names, and that the
 // session may read. The job refuses any other.
 func (x *execution) followedViews(ctx context.Context, edited *published.Catalog) (follows string, _ error) {
+	if _, hasQuery := x.Tree.(*parser.CreateView); !hasQuery {
+		return "", nil
+	}
 	own, _ := x.draftOf(edited)
 	otherJob := func(id parser.Ident) (*published.Catalog, error) {
 		name := id.Normalized()

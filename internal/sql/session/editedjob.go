@@ -158,8 +158,9 @@ func (x *execution) jobOfSchema(ctx context.Context, schema string) (*published.
 
 // draftOf returns the names and the statements of a job, as the transaction has left them.
 func (x *execution) draftOf(c *published.Catalog) (*namespace.Catalog, plan.Script) {
-	if e := x.DeferredEdits().pending; e != nil && e.job == c.Job && e.draft != nil {
-		return namespace.Of(&plan.Plan{Job: c.Job, Script: e.draft, Mirrors: c.Plan.Mirrors}, nil), e.draft
+	if e := x.DeferredEdits().pending; e != nil && e.job == c.Job && e.draft.Script != nil {
+		draft := &plan.Plan{Job: c.Job, Script: e.draft.Script, Mirrors: c.Plan.Mirrors}
+		return namespace.Of(draft, nil), draft.Script
 	}
 	return c.Catalog.Catalog, c.Plan.Script
 }

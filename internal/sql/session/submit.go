@@ -53,7 +53,7 @@ func (x *execution) try(ctx context.Context, job storedJob, e *jobEdit) (_ clien
 		return change, false, x.requestsFailed(ctx, e.job, err)
 	}
 	if len(request.Clients.Pending(requests, job.manifest)) > 0 {
-		return clientview.Change{Awaited: change.Awaited}, false, nil
+		return clientview.Change{Awaited: change.Awaited, Replaced: change.Replaced}, false, nil
 	}
 	return change, true, refusal
 }
@@ -79,9 +79,16 @@ func (x *execution) submit(ctx context.Context, job storedJob, e *jobEdit) (clie
 	defer cancel()
 	change, isCertain, err := x.try(ctx, job, e)
 	hasStar := func(view string) bool { return clientview.StarsOf(job.plan, view) != nil }
-	if err == nil && isCertain && (change.MayWiden || slices.ContainsFunc(change.Awaited, hasStar)) {
-		// An unchanged SELECT * must gain the columns of a migration that the job has yet to notice.
-		if x.syncJob(ctx, e.job, fresh.Options{Edit: true}) == nil { // otherwise the last commit is all that is known
+	// An unchanged SELECT * must gain the columns of a migration that the job has yet to notice.
+	mayWiden := change.MayWiden || slices.ContainsFunc(change.Awaited, hasStar)
+	// Likewise, the latest writes may have added or corrected a failing row.
+	needsRows := func(view string) bool { return e.needsJob || job.describeFailingRow(view) != "" }
+	if err == nil && isCertain && (mayWiden || slices.ContainsFunc(change.Replaced, needsRows)) {
+		options := fresh.Options{Edit: mayWiden}
+		if !mayWiden { // The outage of some source must not hold up the statement.
+			options.Awaits = func(fresh.Result) string { return "" }
+		}
+		if x.syncJob(ctx, e.job, options) == nil { // otherwise the last commit is all that is known
 			if job, err = x.newestJob(ctx, e.job); err == nil {
 				change, isCertain, err = x.try(ctx, job, e)
 			}
@@ -344,6 +351,9 @@ func (w *editWaiter) conclude(job storedJob) error {
 	if refusal := w.refusal(job); refusal != nil {
 		return w.edit.locate(refusal)
 	}
+	if err := w.checkKeptViews(job); err != nil {
+		return err
+	}
 	awaited := w.awaited(job)
 	for _, view := range awaited {
 		r := checkpoint.RecordOfView(job.manifest, view)
@@ -373,6 +383,31 @@ func (w *editWaiter) conclude(job storedJob) error {
 		}
 	}
 	return nil
+}
+
+// checkKeptViews fails if a replaced view has needed no build, but a build would have failed.
+func (w *editWaiter) checkKeptViews(job storedJob) error {
+	for _, view := range w.change.Replaced {
+		was, is := checkpoint.RecordOfView(w.before.manifest, view), checkpoint.RecordOfView(job.manifest, view)
+		if was.GetId() != is.GetId() {
+			continue // The job has checked its build.
+		}
+		if why := job.describeFailingRow(view); why != "" {
+			return problem(sqlstate.DataException, "view %s.%s has the requested definition, but its query fails: %s",
+				w.edit.job, view, why)
+		}
+	}
+	return nil
+}
+
+// describeFailingRow is checkpoint.DescribeFailingRow for the name of a view, which may be missing.
+func (j storedJob) describeFailingRow(view string) string {
+	for _, n := range j.plan.Nodes {
+		if n.View != nil && n.View.Name == view {
+			return checkpoint.DescribeFailingRow(j.manifest, j.plan, n)
+		}
+	}
+	return ""
 }
 
 // noticeClock tells the author of a view that the job has chosen its clock.

@@ -3,9 +3,12 @@ package clientviews
 import (
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
@@ -30,6 +33,52 @@ func TestFirstBuildFailsOnASingleRow(t *testing.T) {
 	c.says("select n from shop.v order by id", "omits 1 row", "1 6")
 	c.try("create unique index on shop.v (id); create materialized view shop.w as select sum(n) from v")
 	c.says("table shop.w", "omits 1 row", "7")
+}
+
+func TestReplacingAViewReportsItsFailingRows(t *testing.T) {
+	tier.Integration(t)
+	c := startShop(t, takesViews+ownView).connect()
+	const ratios = "create or replace materialized view shop.v as select id, 60 / cents as n from orders"
+	c.do(ratios)
+	c.order(2, "bob", 0)
+	c.says(ratios, "error 22000", "its query fails", "division by zero")
+	c.says(ratios+" as o", "error 22000", "division by zero")
+	c.order(2, "bob", 60)
+	c.do("reset max_staleness")
+	c.do(ratios + " as o")
+}
+
+func TestAStopDoesNotCompleteAFailingBuild(t *testing.T) {
+	tier.Integration(t)
+	for cause, statements := range map[string]string{
+		"division by zero": "create materialized view shop.v as select 60 / (cents - 20) from orders",
+		"is duplicated":    "create materialized view shop.v as table orders; create unique index on shop.v (who)",
+	} {
+		s := newShop(t, takesViews+"create materialized view pages as table clicks;")
+		s.mustRunOnce()
+		c := s.connect()
+		c.says("begin;"+statements+"; commit", "the statement is stored")
+		isRefused := func() bool { return strings.Contains(s.manifest().Instance.String(), cause) }
+		// Without a fresh read, the job commits only when it stops. Each process gets more time.
+		for pause := time.Millisecond; !hasFailingRows(s.manifest()) && !isRefused(); pause *= 2 {
+			if pause > tier.Timeout {
+				t.Fatal("no row has failed")
+			}
+			s.start()
+			time.Sleep(pause)
+			s.stop()
+		}
+		s.mustRunOnce()
+		c.do("reset max_staleness")
+		c.hasViews("pages")
+		if !isRefused() {
+			t.Errorf("no outcome says %q", cause)
+		}
+	}
+}
+
+func hasFailingRows(manifest *pb.Manifest) bool {
+	return slices.ContainsFunc(manifest.Operators, func(o *pb.OperatorCounts) bool { return o.Failures != nil })
 }
 
 func TestUniqueIndex(t *testing.T) {
