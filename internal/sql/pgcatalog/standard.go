@@ -73,8 +73,10 @@ func (c *Catalog) standardUsage() (rows []row) {
 	return rows
 }
 
-func (c *Catalog) standardColumns() (rows []row) {
-	for _, r := range c.standard(c.relations) {
+func (c *Catalog) standardColumns() []row { return c.standardColumnsOf(c.relations) }
+
+func (c *Catalog) standardColumnsOf(relations []*Relation) (rows []row) {
+	for _, r := range c.standard(relations) {
 		table := c.tableName(r).with(row{"is_self_referencing": "NO", "is_identity": "NO", "identity_cycle": "NO",
 			"is_generated": "NEVER", "is_updatable": yesOrNo(r.Writable)})
 		for _, a := range c.columnsOf(r) {

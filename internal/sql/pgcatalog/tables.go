@@ -113,6 +113,16 @@ func (c *Catalog) Table(name string) (_ arrow.RecordBatch, hidden int, _ error) 
 	return built, hidden, err
 }
 
+// ColumnsOfTable returns the rows of information_schema.columns with a table_name. dbt asks for
+// each model in turn, so listing all columns would be quadratic.
+func (c *Catalog) ColumnsOfTable(name string) (arrow.RecordBatch, error) {
+	if err := c.load(); err != nil {
+		return nil, err
+	}
+	relations := slices.DeleteFunc(slices.Clone(c.relations), func(r *Relation) bool { return r.Name != name })
+	return batchOf(definitions()["columns"].fields, c.standardColumnsOf(relations), nil)
+}
+
 func (c *Catalog) rowsOf(table string) ([]row, error) {
 	isFreshness := table == sabotViews["name"]
 	if contents[table] == nil && !isFreshness {

@@ -28,6 +28,38 @@ func (s *snapshot) system() *pgcatalog.Catalog {
 	return s.pgCatalog
 }
 
+// onlyTableOf returns the table_name that a simple query requires of its only input, or "". name
+// must be that very input, and not one in a subquery, a view or a function.
+func onlyTableOf(tree parser.Statement, name []parser.Ident) string {
+	q, ok := tree.(*parser.Query)
+	if !ok {
+		return ""
+	}
+	body, ok := q.Body.(*parser.Select)
+	if !ok || len(body.From) != 1 {
+		return ""
+	}
+	table, ok := body.From[0].(*parser.TableRef)
+	if !ok || &table.Name[0] != &name[0] || len(table.Alias.Columns) > 0 {
+		return ""
+	}
+	for conditions := []parser.Expr{body.Where}; len(conditions) > 0; conditions = conditions[1:] {
+		switch o, _ := conditions[0].(*parser.Operation); {
+		case o == nil || o.Quantifier != "":
+		case o.Op == "and":
+			conditions = append(conditions, o.Args...)
+		case o.Op == "=":
+			column, isName := o.Args[0].(*parser.Name)
+			value, isLiteral := o.Args[1].(*parser.Literal)
+			if isName && isLiteral && value.Kind == parser.StringLiteral &&
+				column.Parts[len(column.Parts)-1].Name == "table_name" {
+				return value.Text
+			}
+		}
+	}
+	return ""
+}
+
 func (s *snapshot) namesTable(table string) (found bool) {
 	_ = parser.Walk(s.Tree, func(node parser.Statement, _ int) error { // the visitor never fails
 		if ref, ok := node.(*parser.TableRef); ok && ref.Name[len(ref.Name)-1].Normalized() == table {
@@ -88,7 +120,13 @@ func (s *snapshot) systemTable(name []parser.Ident) (entry binder.Entry, found b
 	if err := s.checkFollowable("the system table " + table); err != nil {
 		return entry, true, err
 	}
-	rows, systemColumns, err := s.system().Table(table)
+	var rows arrow.RecordBatch
+	var systemColumns int
+	if only := onlyTableOf(s.Tree, name); only != "" && table == "columns" {
+		rows, err = s.system().ColumnsOfTable(only)
+	} else {
+		rows, systemColumns, err = s.system().Table(table)
+	}
 	if err == nil {
 		entry.SystemColumns = systemColumns
 		entry.Table = algebra.Constant(algebra.Records{Schema: rows.Schema(), Batches: []arrow.RecordBatch{rows}})

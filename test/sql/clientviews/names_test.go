@@ -283,3 +283,19 @@ func TestRenamesOfARequestAreLimited(t *testing.T) {
 		t.Errorf("got %v, want a refusal", err)
 	}
 }
+
+func TestColumnsOfOneRelation(t *testing.T) {
+	tier.Integration(t)
+	c := startShop(t, takesViews+ownView).connect()
+	c.do("create view shop.v as select 1 as n")
+	for rest, want := range map[string]string{
+		"where table_schema = 'shop' and table_name = 'v'": "n",
+		"where table_name = 'v' or table_name = 'total'":   "cents n",
+		"where table_name = any('{v,total}')":              "cents n",
+		"c(a, table_name, b) where table_name = 'shop'":    "cents n",
+
+		"where table_name = 'v' and exists (select 1 from information_schema.columns where table_name = 'total')": "n",
+	} {
+		c.want("select column_name from information_schema.columns "+rest+" order by 1", want)
+	}
+}
