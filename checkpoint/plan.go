@@ -34,6 +34,17 @@ func PlanOf(manifest *pb.Manifest) (*plan.Plan, error) {
 	return &p.decoded, nil
 }
 
+// EncodePlan is like Plan.Encode, and spares PlanOf the decoding of the result.
+func EncodePlan(p *plan.Plan) ([]byte, error) {
+	encoded, err := p.Encode()
+	if err != nil {
+		return nil, err
+	}
+	interned := plans.intern(encoded)
+	interned.once.Do(func() { interned.decoded = p.Stored() })
+	return encoded, nil
+}
+
 // plans is global for the same reason as the table of package unique: it maps content to an
 // immutable value. The leader, the worker and the readers of a process each have their own copies of
 // a manifest, and a protobuf message has no place for a decoded field.

@@ -3,8 +3,8 @@ package plan
 import (
 	"bytes"
 	"encoding/hex"
-	"encoding/json"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 
@@ -16,8 +16,10 @@ import (
 // of Go types. Renaming a struct, or moving it to another package, must not change the job.
 func (p *Plan) Fingerprint(columns []string) string {
 	h := xxh3.New()
+	var options []byte
 	for i, n := range p.Nodes {
-		_, _ = h.Write(n.options()) // a hash never fails
+		options = n.appendOptions(options[:0])
+		_, _ = h.Write(options) // a hash never fails
 		_, _ = h.WriteString(columns[i])
 	}
 	sum := h.Sum128().Bytes()
@@ -51,15 +53,36 @@ func (p *Plan) Digest() string {
 func SameOptions(a, b *Node) bool {
 	a, b = NewNode(Named{Spec: a}), NewNode(Named{Spec: b})
 	// Projections are most of a plan, and an unchanged statement shares them with the stored plan.
-	if len(a.Project) > 0 && len(a.Project) == len(b.Project) && &a.Project[0] == &b.Project[0] {
+	if EqualExprs(a.Project, b.Project) {
 		a.Project, b.Project = nil, nil
 	}
 	return bytes.Equal(a.options(), b.options())
 }
 
+// EqualExprs reports whether two lists of bound expressions are equal. It skips the parts that they
+// share. Elsewhere, a NaN differs from itself.
+func EqualExprs(a, b []Expr) bool {
+	if len(a) != len(b) {
+		return false
+	}
+	for i := 0; i < len(a) && &a[i] != &b[i]; i++ {
+		x, y := &a[i], &b[i]
+		isSameLiteral := x.Lit == y.Lit && math.Signbit(x.Lit.Float) == math.Signbit(y.Lit.Float)
+		isSameCall := x.Op == y.Op && x.Func == y.Func && x.Type == y.Type && x.Width == y.Width && x.Part == y.Part
+		hasSameFlags := x.Try == y.Try && x.KeepsTime == y.KeepsTime && x.IsTime == y.IsTime
+		hasSameNames := x.Name == y.Name && x.Column == y.Column
+		if !isSameLiteral || !isSameCall || !hasSameFlags || !hasSameNames || !EqualExprs(x.Args, y.Args) {
+			return false
+		}
+	}
+	return true
+}
+
 // options returns the node as JSON. It omits the columns and traits of the output, and the columns and version
 // of a lookup table, which may change.
-func (n *Node) options() []byte {
+func (n *Node) options() []byte { return n.appendOptions(nil) }
+
+func (n *Node) appendOptions(b []byte) []byte {
 	n = new(*n)
 	n.Columns, n.Changelog, n.Timed = nil, false, false
 	n.Keeps = nil
@@ -68,7 +91,7 @@ func (n *Node) options() []byte {
 		n.Lookup = new(*n.Lookup)
 		n.Lookup.Columns, n.Lookup.Version = nil, ""
 	}
-	b, err := json.Marshal(n)
+	b, err := n.appendJSON(b)
 	if err != nil { // unreachable: plans consist of strings, numbers and lists
 		panic(fmt.Sprintf("encode node %q: %v", n.Name, err))
 	}

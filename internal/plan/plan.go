@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/json"
 	"fmt"
@@ -110,6 +111,24 @@ func (p *Plan) SharesDestination(sink *Node) *Node {
 
 // Encode returns the plan as JSON, including the layouts of all declared state.
 func (p *Plan) Encode() ([]byte, error) {
+	header := p.complete()
+	header.Nodes = p.Nodes[:0]
+	b, err := json.Marshal(header)
+	if err == nil && len(p.Nodes) > 0 {
+		const opening = `"nodes":[`
+		at := bytes.Index(b, []byte(opening)) + len(opening)
+		var nodes []byte
+		nodes, err = encodeNodes(p.Nodes)
+		b = slices.Concat(b[:at], nodes, b[at:])
+	}
+	if err != nil {
+		return nil, fmt.Errorf("encode the plan of job %q: %w", p.Job, err)
+	}
+	return b, nil
+}
+
+// complete returns a copy of the plan with its Layouts and Origins.
+func (p *Plan) complete() *Plan {
 	full := *p
 	full.Layouts = maps.Clone(p.Layouts)
 	note := func(shape, layout string) {
@@ -120,7 +139,7 @@ func (p *Plan) Encode() ([]byte, error) {
 			full.Layouts[shape] = layout
 		}
 	}
-	full.Origins = map[string]Origin{}
+	full.Origins = make(map[string]Origin, len(p.Nodes))
 	for _, n := range p.Nodes {
 		full.Origins[n.Name] = cmp.Or(Origin{n.Owner, n.At, n.Written}, p.Origins[n.Name])
 		if n.Process != nil {
@@ -133,11 +152,7 @@ func (p *Plan) Encode() ([]byte, error) {
 			note(a.Shape, a.Layout)
 		}
 	}
-	b, err := json.Marshal(&full)
-	if err != nil {
-		return nil, fmt.Errorf("encode the plan of job %q: %w", p.Job, err)
-	}
-	return b, nil
+	return &full
 }
 
 // Aggs returns the aggregates and window functions that the operator computes.

@@ -119,7 +119,8 @@ func (a *analysis) takeOver(old *pb.Manifest, graph *planner.Graph) (err error) 
 	// The new term fences the previous leader.
 	manifest := checkpoint.TakeOver(old)
 	manifest.FinishedUs = 0
-	if manifest.Plan, err = graph.Plan.Encode(); err != nil { // the parts outside the fingerprint may have changed
+	// The parts outside the fingerprint may have changed.
+	if manifest.Plan, err = checkpoint.EncodePlan(graph.Plan); err != nil {
 		return err
 	}
 	if rows := checkpoint.RowsRead(old); rows > 0 || old.Epoch > 0 {
