@@ -63,7 +63,9 @@ func (c *comparison) matchAggregates(n, s *plan.Node) aggregateMatch {
 		return found
 	}
 	sameName := func(k, i int) bool { return n.Aggs()[k].Name == s.Aggs()[i].Name }
-	sameDigest := func(k, i int) bool { return c.next.accumulator(n, k) == c.stored.accumulator(s, i) }
+	sameDigest := func(k, i int) bool {
+		return (k == i && c.areIdentical(n, s)) || c.next.accumulator(n, k) == c.stored.accumulator(s, i)
+	}
 	pair(func(k, i int) bool { return sameName(k, i) && sameDigest(k, i) })
 	pair(sameDigest)
 	// A changed filter upstream applies to new rows, and does not reset the aggregate.

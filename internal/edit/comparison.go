@@ -23,7 +23,8 @@ type comparison struct {
 	bound        *planner.Graph                   // the next plan
 	typed        []*planner.Node                  // its nodes
 
-	heirs map[*plan.Node]*plan.Node // by stored node; see tuning.go
+	heirs     map[*plan.Node]*plan.Node // by stored node; see tuning.go
+	identical nodeSet                   // of the next plan; see findIdentical
 
 	storedRows    map[string]int64        // an upper bound, by table
 	storedSources map[digest][]*plan.Node // twins, the oldest first
@@ -89,6 +90,7 @@ func compare(manifest *pb.Manifest, storedPlan *plan.Plan, next *planner.Graph, 
 		return rebuilt.has(n) && stored.named[n.Name] == nil
 	}
 
+	c.identical = findIdentical(stored, written)
 	c.stale = stored.downstreamOf(c.isStale)
 	c.retimed = stored.downstreamOf(func(s *plan.Node) bool {
 		return s.Source != nil && c.provider(s) != nil && !keepsTimes(s, c.provider(s))
@@ -189,7 +191,36 @@ func (c *comparison) provider(s *plan.Node) *plan.Node {
 }
 
 // sameRows reports whether a node of the next plan and a stored node emit the same rows.
-func (c *comparison) sameRows(n, s *plan.Node) bool { return c.next.rows(n) == c.stored.rows(s) }
+func (c *comparison) sameRows(n, s *plan.Node) bool {
+	return c.areIdentical(n, s) || c.next.rows(n) == c.stored.rows(s)
+}
+
+// areIdentical reports whether two nodes are known to have the same options and digests. That
+// spares an edit the digests of the statements that it leaves alone.
+func (c *comparison) areIdentical(n, s *plan.Node) bool {
+	return c.next.named[s.Name] == n && c.identical.has(n)
+}
+
+// findIdentical returns the nodes of the next plan that equal their stored namesakes, as do all
+// nodes upstream.
+func findIdentical(stored, next *graph) nodeSet {
+	identical := make(nodeSet, len(next.Nodes))
+	isSameInput := func(n, s int) bool { return identical[n] && next.Nodes[n].Name == stored.Nodes[s].Name }
+	for id, n := range next.Nodes {
+		s := stored.named[n.Name]
+		if s == nil || !slices.EqualFunc(n.Inputs, s.Inputs, isSameInput) {
+			continue
+		}
+		if runsCode(n) || isTunable(n) || n.Lookup != nil || writtenName(n) != writtenName(s) {
+			continue // Its digests depend on more than its options.
+		}
+		if n.Source != nil && n.TableName() != s.TableName() {
+			continue
+		}
+		identical[id] = n.Changelog == s.Changelog && slices.Equal(n.Columns, s.Columns) && plan.SameOptions(n, s)
+	}
+	return identical
+}
 
 // storedRows returns an upper bound on the rows of each table. A segment that several partitions
 // share after a split counts once.

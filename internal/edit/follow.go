@@ -135,6 +135,9 @@ func (f *follower) isSameState(n, s *plan.Node) bool {
 		match := f.matchAggregates(n, s)
 		return !match.isInexact && f.whyNotAggregates(n, s, match) == ""
 	}
+	if f.areIdentical(n, s) {
+		return true
+	}
 	if n.Over != nil && !slices.EqualFunc(n.Over.Aggs, s.Over.Aggs, func(a, was plan.Agg) bool {
 		return f.next.column(n, a.Name) == f.stored.column(s, was.Name)
 	}) {

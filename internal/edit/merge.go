@@ -266,7 +266,10 @@ func (m *merger) storedStep(n *plan.Node, inputs []*placed) *plan.Node {
 	}
 	for _, s := range m.stored.consumers[inputs[0].stored.ID] {
 		readsInput := func(id int, p *placed) bool { return p.stored == m.stored.Nodes[id] }
-		if writtenName(s) != n.Name || !slices.EqualFunc(s.Inputs, inputs, readsInput) || !plan.SameOptions(s, n) {
+		if writtenName(s) != n.Name || !slices.EqualFunc(s.Inputs, inputs, readsInput) {
+			continue
+		}
+		if !m.areIdentical(n, s) && !plan.SameOptions(s, n) {
 			continue
 		}
 		if !runsCode(s) || m.provider(s) == n {

@@ -104,8 +104,9 @@ func (m *merger) storedNames(n, s *plan.Node) map[string]string {
 	}
 	names := map[string]string{}
 	if n.View.Statement != "" && n.View.Statement == s.View.Statement {
+		was := s.View.Visible()
 		for i, c := range n.View.Visible() {
-			names[c.Stored] = s.View.Visible()[i].Stored
+			names[c.Stored] = was[i].Stored
 		}
 		return names
 	}
