@@ -81,6 +81,7 @@ type clientViews struct {
 	named     map[string]*relation
 	relations []*relation             // the same, in the order of their statements
 	stored    map[plan.Statement]bool // the statements of the earlier plan
+	trees     map[string]clientTree   // by their text
 
 	begun   bool               // the results of the script are built
 	failed  map[*relation]bool // with a mistake, or left out
@@ -90,13 +91,38 @@ type clientViews struct {
 	operators int       // that it has added
 }
 
+// clientTree is a parsed statement whose types are resolved. Compilations share it.
+type clientTree struct {
+	parser.Statement
+	secret string // as from secrets.find, for a view
+}
+
+// parseClientStatement parses a text, unless the last compilation has done so.
+func (c *compiler) parseClientStatement(src *source) (tree clientTree, err error) {
+	if earlier := c.script.clientTrees.Load(); earlier != nil {
+		tree = (*earlier)[src.text]
+	}
+	if tree.Statement == nil {
+		if tree.Statement, err = clientview.Parse(src.text); err != nil {
+			return tree, err
+		}
+		if view, ok := tree.Statement.(*parser.CreateView); ok {
+			c.script.types.Resolve(view)
+			tree.secret = c.script.secrets.find(src, view)
+		}
+	}
+	c.clients.trees[src.text] = tree
+	return tree, nil
+}
+
 // declareClientViews parses the statements of clients.
 func (c *compiler) declareClientViews() {
 	if c.script.clientDefaults == nil {
 		return
 	}
 	c.clients = clientViews{named: map[string]*relation{}, failed: map[*relation]bool{}}
-	c.clients.stored = map[plan.Statement]bool{}
+	c.clients.stored = make(map[plan.Statement]bool, len(c.Earlier.Script))
+	c.clients.trees = map[string]clientTree{}
 	for _, statement := range c.Earlier.Script {
 		c.clients.stored[statement] = true
 	}
@@ -107,6 +133,7 @@ func (c *compiler) declareClientViews() {
 			src.report(c, 0, err)
 		}
 	}
+	c.script.clientTrees.Store(new(c.clients.trees))
 }
 
 func (c *compiler) declareClientStatement(src *source) error {
@@ -124,7 +151,7 @@ func (c *compiler) declareClientStatement(src *source) error {
 	if r == nil || (r.isMaterialized() && slices.Contains(c.Outline.Omitted, r.name)) {
 		return nil
 	}
-	tree, err := clientview.Parse(src.text)
+	tree, err := c.parseClientStatement(src)
 	if err != nil {
 		return err
 	}
@@ -136,9 +163,9 @@ func (c *compiler) declareClientStatement(src *source) error {
 		return &parser.Error{State: sqlstate.DuplicateTable,
 			Message: fmt.Sprintf("the job's script has a table, view or index %q: choose another name", name)}
 	}
-	switch n := tree.(type) {
+	switch n := tree.Statement.(type) {
 	case *parser.CreateView:
-		err = c.declareClientView(r, n)
+		err = declareClientView(r, n, tree.secret)
 		c.clients.failed[r] = err != nil
 	case *parser.CreateIndex:
 		if n.WhyOmitted() != "" {
@@ -153,7 +180,7 @@ func (c *compiler) declareClientStatement(src *source) error {
 	return err
 }
 
-func (c *compiler) declareClientView(r *relation, view *parser.CreateView) (err error) {
+func declareClientView(r *relation, view *parser.CreateView, secret string) (err error) {
 	if zone := r.client.Client.Zone; zone != "" {
 		var session settings.Values
 		if err := session.Set("timezone", zone); err != nil {
@@ -161,8 +188,7 @@ func (c *compiler) declareClientView(r *relation, view *parser.CreateView) (err 
 		}
 		r.zone = session.Value("timezone")
 	}
-	c.script.types.Resolve(view)
-	if secret := c.script.secrets.find(r.source, view); secret != "" {
+	if secret != "" {
 		return deniedSecret("a domain in this query", secret)
 	}
 	r.view = view

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync/atomic"
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/connectors/option"
@@ -66,6 +67,8 @@ type Script struct {
 	rebuildable []*relation // the results that may start over, and so may share joins
 	// clientDefaults has the settings of the text that has SET client_views. It is nil without that statement.
 	clientDefaults *declared.ViewOptions
+	// clientTrees is clientViews.trees of the last compilation, or nil.
+	clientTrees atomic.Pointer[map[string]clientTree]
 }
 
 // New returns a script without tables, which adds its operators to a job.
