@@ -153,7 +153,11 @@ type tableSource struct {
 
 func (s *tableSource) node() *plan.Node {
 	spec := &plan.SourceSpec{Table: s.table, Identity: s.input.Capabilities().Location}
-	return &plan.Node{Name: s.name, Kind: plan.KindSource, Source: spec, Impl: s.input, At: s.at}
+	n := &plan.Node{Name: s.name, Kind: plan.KindSource, Source: spec, Impl: s.input, At: s.at}
+	if s.reference.Mirrored.Name != "" {
+		n.Mirror = &s.reference.Mirrored
+	}
+	return n
 }
 
 // connector returns the reference by which a worker finds the source's connector.

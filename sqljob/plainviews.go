@@ -7,6 +7,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/base/clock"
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/plan/mirror"
+	"github.com/sabot-stream/sabot/internal/planner"
 )
 
 // The plain view of a client has no operators, because its readers inline it. The job binds it only
@@ -14,6 +15,10 @@ import (
 
 // describePlainViews adds the plain views of clients to the plan's relations.
 func (c *compiler) describePlainViews() {
+	if c.DescribeUnread != nil { // All materialized views have their sources by now.
+		defer func(describe planner.DescribeFunc) { c.Describe = describe }(c.Describe)
+		c.Describe = c.DescribeUnread
+	}
 	d := plainViews{compiler: c, described: map[string]*plan.Relation{}, seen: map[*relation]bool{}}
 	for _, r := range c.Earlier.Relations {
 		d.described[r.ID] = r

@@ -192,7 +192,7 @@ func (m *merger) bind(p *merged) (err error) {
 		header.Nodes = m.next.Nodes
 		p.bound = new(*m.bound)
 		p.bound.Plan = &header
-	} else if p.bound, err = planner.Open(&header, schemas, m.facts.DisabledRules...); err != nil {
+	} else if p.bound, err = m.facts.Types.Open(&header, schemas, m.facts.DisabledRules...); err != nil {
 		return err
 	}
 	for _, n := range p.bound.Plan.Nodes {
@@ -228,7 +228,8 @@ func (m *merger) isNextPlan(p *merged) bool {
 		}
 		a, b := plan.NewNode(x.node), plan.NewNode(n)
 		a.Impl, b.Impl = nil, nil // it comes from n, and functions are never deeply equal
-		return reflect.DeepEqual(a, b)
+		a.Project, b.Project = nil, nil
+		return plan.EqualExprs(x.node.Project, n.Project) && reflect.DeepEqual(a, b)
 	})
 }
 

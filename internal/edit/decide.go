@@ -3,6 +3,7 @@ package edit
 import (
 	"errors"
 	"slices"
+	"sync"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
@@ -38,6 +39,7 @@ type Facts struct {
 	Discovers      func(source *plan.Node) bool // reports whether its splits may change without the job changing
 	Partitions     int                          // of each stage, for a job without keyed stages so far
 	DisabledRules  []string
+	Types          *planner.TypeCache // may be nil
 }
 
 // Needs lists the facts that Decide lacks.
@@ -66,6 +68,8 @@ type Decision struct {
 
 	change  checkpoint.Change
 	outputs []outputChange
+	// encodePlan does its work once, although a start asks for the manifest in several rounds.
+	encodePlan func() ([]byte, error)
 
 	// With Needs, these are the merge from which Continue resumes.
 	merger *merger
@@ -156,7 +160,9 @@ func (m *merger) conclude(p *merged) (Decision, error) {
 	if sources := m.undescribed(p); sources != nil {
 		return Decision{Needs: Needs{Sources: sources}, merger: m, merged: p}, nil
 	}
-	return m.report(p), nil
+	d := m.report(p)
+	d.encodePlan = sync.OnceValues(func() ([]byte, error) { return checkpoint.EncodePlan(d.Graph.Plan) })
+	return d, nil
 }
 
 func explainFailure(err error) error {
@@ -186,7 +192,7 @@ func (d Decision) Verdict() (worst Outcome) {
 func (d Decision) Manifest(manifest *pb.Manifest) (_ *pb.Manifest, err error) {
 	change := d.change
 	change.Fingerprint = d.Graph.Fingerprint()
-	if change.Plan, err = d.Graph.Plan.Encode(); err != nil {
+	if change.Plan, err = d.encodePlan(); err != nil {
 		return nil, err
 	}
 	manifest = checkpoint.Changed(manifest, change)

@@ -16,7 +16,13 @@ import (
 // name. The rules in disabledRules are skipped. An error of kind Invalid lists every mistake in the
 // plan. The graph's Plan is a copy with resolved names, and with the steps that Builder.Add adds.
 func Bind(p *plan.Plan, schemas map[string]*arrow.Schema, disabledRules ...string) (*Graph, error) {
+	return (*TypeCache)(nil).Bind(p, schemas, disabledRules...)
+}
+
+// Bind is like the function of that name, but uses the cache.
+func (c *TypeCache) Bind(p *plan.Plan, schemas map[string]*arrow.Schema, disabledRules ...string) (*Graph, error) {
 	b := NewBuilder(describeFrom(schemas))
+	b.types = c
 	if err := b.AddPlan(p); err != nil {
 		return nil, err
 	}
@@ -38,7 +44,13 @@ func BindPreview(p *plan.Plan, schemas map[string]*arrow.Schema, wide map[string
 // Workers open the stored plan instead of planning the job themselves, because a worker with a
 // newer optimizer could disagree with its coordinator.
 func Open(stored *plan.Plan, schemas map[string]*arrow.Schema, disabledRules ...string) (*Graph, error) {
+	return (*TypeCache)(nil).Open(stored, schemas, disabledRules...)
+}
+
+// Open is like the function of that name, but uses the cache.
+func (c *TypeCache) Open(stored *plan.Plan, schemas map[string]*arrow.Schema, disabledRules ...string) (*Graph, error) {
 	b := NewBuilder(describeFrom(schemas))
+	b.types = c
 	for _, n := range stored.Nodes {
 		if n.Source == nil {
 			continue

@@ -22,6 +22,7 @@ type Builder struct {
 	Bounded bool
 
 	describe DescribeFunc
+	types    *TypeCache               // may be nil
 	nodes    []*typedNode             // by plan.Node.ID
 	schemas  map[string]*arrow.Schema // of the sources, by name
 	scope    Scope
@@ -217,7 +218,7 @@ func (b *Builder) connect(spec *plan.Node, inputs []*typedNode) (*typedNode, err
 
 // bind derives the type of a connected node whose names are exact, and adds it to the plan.
 func (b *Builder) bind(n *typedNode) error {
-	if err := n.setOutput(n.In); err != nil {
+	if err := n.setOutput(n.In, b.types); err != nil {
 		return err
 	}
 	isNormalized := n.Spec.Normalize != nil

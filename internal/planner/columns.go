@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"reflect"
 	"slices"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -95,7 +94,7 @@ func (b *Builder) pruneColumns(p *plan.Plan, wide map[string]bool) ([]*Node, err
 			inputs = append(inputs, pruned[in])
 			pruned[in].Consumers = append(pruned[in].Consumers, n)
 		}
-		if err := n.bindPruned(before, inputs, schemas[n.Spec.Name], live[id]); err != nil { // a bug in the planner
+		if err := b.bindPruned(n, before, inputs, schemas[n.Spec.Name], live[id]); err != nil { // a bug in the planner
 			return nil, base.WithKind(base.Internal, fmt.Errorf("bind the columns in use: %v", err))
 		}
 		pruned[id] = n
@@ -107,12 +106,12 @@ func (b *Builder) pruneColumns(p *plan.Plan, wide map[string]bool) ([]*Node, err
 // bindPruned sets the types of n from its pruned inputs. before is the same node with all columns, and schema has
 // the live columns of its source or lookup table. From unions and unnests, it removes the data that is read only
 // upstream.
-func (n *Node) bindPruned(before *Node, inputs []*Node, schema *arrow.Schema, live uses) error {
+func (b *Builder) bindPruned(n, before *Node, inputs []*Node, schema *arrow.Schema, live uses) error {
 	if err := n.setInputs(inputs, schema); err != nil {
 		return err
 	}
 	// Typing expressions is most of the work, and SQL has usually pruned their input already.
-	if n.Spec.Kind == plan.KindProject && reflect.DeepEqual(n.In, before.In) {
+	if n.Spec.Kind == plan.KindProject && sameRows(n.In[0], before.In[0]) {
 		n.Out = before.Out
 		return nil
 	}
@@ -136,7 +135,7 @@ func (n *Node) bindPruned(before *Node, inputs []*Node, schema *arrow.Schema, li
 			in[i].Columns = arrow.NewSchema(fields, nil)
 		}
 	}
-	if err := n.setOutput(in); err != nil {
+	if err := n.setOutput(in, b.types); err != nil {
 		return err
 	}
 	out := &n.Out
@@ -189,7 +188,7 @@ func liveColumns(nodes []*Node, keepsAll func(*Node) bool, visit func(n *Node, i
 
 // needs returns the columns of an input that n needs, given its live output columns.
 func (n *Node) needs(input int, live uses) uses {
-	needed := uses{}
+	needed := make(uses, n.In[input].Columns.NumFields())
 	needed.addInput(n, input, live)
 	if n.Out.Passes {
 		needed.addAll(live)

@@ -26,6 +26,9 @@ type Start struct {
 	// possible, and be stored in Compilation.Plan.
 	Earlier  *plan.Plan
 	Describe DescribeFunc
+	// DescribeUnread is like Describe for a source that no operator will read, and so may skip the
+	// checks of its setup. It may be nil.
+	DescribeUnread DescribeFunc
 	// SourceBytes has the size of each source that Describe has been called for, by name. It is 0 if unknown.
 	SourceBytes map[string]int64
 	// Resnapshot names the sources that this start reads again. Their columns may take new types.
@@ -39,6 +42,7 @@ type Start struct {
 	Stored        map[string]plan.StoredTable
 	DisabledRules []string // of the SQL optimizer
 	Mirrors       []plan.Mirror
+	Types         *TypeCache // may be nil
 }
 
 // Compilation is one pass over an outline.
@@ -81,6 +85,7 @@ func Compile(outline *plan.Plan, start Start) (*plan.Plan, error) {
 	}
 	c.Plan.Connectors = map[string]plan.Connector{}
 	c.Builder = NewBuilder(c.knownColumns)
+	c.types = start.Types
 	// An operator that has emitted a changelog keeps doing so, which the statements that read it must know.
 	c.Earlier = c.Earlier.KeepChangelogs(c.Earlier)
 	isRead := make([]bool, len(outline.Nodes))

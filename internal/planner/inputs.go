@@ -150,7 +150,7 @@ func (c *Compilation) WidenSource(name string, columns *arrow.Schema) error {
 		}
 		again, err := c.connect(n.Spec, n.inputs)
 		if err == nil {
-			err = again.setOutput(again.In)
+			err = again.setOutput(again.In, nil)
 		}
 		if err != nil {
 			return err

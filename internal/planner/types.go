@@ -44,7 +44,7 @@ func (n *Node) setInputs(inputs []*Node, schema *arrow.Schema) error {
 }
 
 // setOutput asks the kind of n for the type of its result, given the types of its inputs.
-func (n *Node) setOutput(in []operator.RowType) error {
+func (n *Node) setOutput(in []operator.RowType, cache *TypeCache) error {
 	spec := n.Spec
 	kind, err := operators.KindOf(spec)
 	if err != nil {
@@ -57,7 +57,7 @@ func (n *Node) setOutput(in []operator.RowType) error {
 		spec.View = new(*spec.View)
 		spec.View.Columns = in[0].Names()
 	}
-	if n.Out, err = kind.Bind(spec, in); err != nil {
+	if n.Out, err = cache.derive(kind, spec, in); err != nil {
 		return mistake(spec, err)
 	}
 	n.Out.DropUnfoundedTraits()

@@ -115,7 +115,7 @@ func (a *analysis) bind(schemas map[string]*arrow.Schema) (*planner.Graph, error
 		}
 	}
 	b := binding{schemas: maps.Clone(schemas)}
-	b.graph, b.err = planner.Bind(a.Plan, schemas, a.intent.DisableRules...)
+	b.graph, b.err = a.facts.types.Bind(a.Plan, schemas, a.intent.DisableRules...)
 	a.input.bindings = append(a.input.bindings, b)
 	return b.graph, b.err
 }

@@ -35,7 +35,7 @@ func describe(ctx context.Context, env *Env, r describeInput, inferred func(stri
 	in := newInput(r.plan)
 	d := inputDescriber{describeInput: r, env: env, was: cmp.Or(r.stored, &plan.Plan{})}
 	d.req = connectors.DescribeRequest{Env: env.ForConnectors(r.run)}
-	d.req.Schemaless, d.req.JSONMembers = planner.Schemaless(r.plan)
+	d.req.Schemaless, d.req.JSONMembers = schemalessOf(r.plan)
 	if r.known == nil {
 		d.req.Notice = inferred
 	}
@@ -107,7 +107,7 @@ func describeError(n *plan.Node, err error) error {
 func (r describeAdded) describe(ctx context.Context, env *Env) error {
 	d := inputDescriber{describeInput: describeInput{plan: r.input.Plan}, env: env}
 	d.req = connectors.DescribeRequest{Env: env.ForConnectors(r.run)}
-	d.req.Schemaless, d.req.JSONMembers = planner.Schemaless(r.input.Plan)
+	d.req.Schemaless, d.req.JSONMembers = schemalessOf(r.input.Plan)
 	defer d.twins.Close()
 	for _, n := range r.sources {
 		written := cmp.Or(n.Written, n.Name)
@@ -232,7 +232,7 @@ func (d *inputDescriber) request(n *plan.Node, known *connectors.Known) connecto
 // source describes a source. It is safe for concurrent use.
 func (d *inputDescriber) source(ctx context.Context, n *plan.Node, req connectors.DescribeRequest) (Source, error) {
 	known := req.Known
-	schema, splits, err := n.Impl.(connectors.Source).Describe(ctx, req)
+	schema, splits, err := d.ask(ctx, n, req)
 	if err != nil {
 		switch {
 		case known == nil || known.Schema == nil:
@@ -262,6 +262,17 @@ func (d *inputDescriber) source(ctx context.Context, n *plan.Node, req connector
 		}
 	}
 	return source, nil
+}
+
+// ask is like Describe, but spares an edit the call for each unchanged table of a mirror. These
+// calls connect to the database one after the other, while the job stands still.
+func (d *inputDescriber) ask(ctx context.Context, n *plan.Node, req connectors.DescribeRequest) (
+	*arrow.Schema, []connectors.Split, error) {
+	isEdit := d.intent.isLaterTerm || d.intent.clients.applied != nil
+	if isEdit && n.Mirror != nil && isListedAsKnown(n.Mirror.Listing, req.Known) {
+		return req.Known.Schema, []connectors.Split{{ID: req.Known.Splits[0].ID}}, nil
+	}
+	return n.Impl.(connectors.Source).Describe(ctx, req)
 }
 
 // checkMigration fails if the columns in use of a captured table differ because it is another table,
@@ -349,4 +360,14 @@ func checkFunctions(ctx context.Context, p *plan.Plan) (errs []error) {
 		}
 	}
 	return errs
+}
+
+// schemalessOf is planner.Schemaless, unless no connector of the plan infers types from a sample.
+func schemalessOf(p *plan.Plan) (names []string, members map[string]map[string]bool) {
+	for _, n := range p.Nodes {
+		if n.Lookup != nil || (n.Source != nil && n.Mirror == nil && !n.Source.Constant && !n.TakesRequests()) {
+			return planner.Schemaless(p)
+		}
+	}
+	return nil, nil
 }

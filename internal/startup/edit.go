@@ -130,6 +130,7 @@ func (a *analysis) decideEdit(old *pb.Manifest, isWrittenAsBefore bool) (d edit.
 		Discovers:      func(source *plan.Node) bool { return DiscovererOf(source) != nil },
 		Partitions:     a.intent.partitions(),
 		DisabledRules:  a.intent.DisableRules,
+		Types:          a.facts.types,
 	}
 	if facts.SetAside, err = setAside(a.facts.Outline, a.intent, old); err != nil {
 		return d, err

@@ -14,6 +14,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/base/clock"
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/plan/mirror"
+	"github.com/sabot-stream/sabot/internal/planner"
 	"github.com/sabot-stream/sabot/internal/startup/ownership"
 )
 
@@ -48,6 +49,7 @@ type Env struct {
 	clients   connectors.SharedClients  // for split discovery
 	rehearsed map[string][]mirror.Table // by mirror; see RehearseMirror
 	turns     sync.Map                  // by mirror; see turnsOf
+	types     planner.TypeCache
 }
 
 // Fork returns an Env with the same settings, whose notices go to another function.

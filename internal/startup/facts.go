@@ -31,6 +31,8 @@ type Facts struct {
 	Replay   *bool             // whether a replay of dead letters waits for the job to be reopened
 	Damage   *Damage           // of the state of Last
 	Input    *Input
+
+	types *planner.TypeCache // affects no decision; may be nil
 }
 
 // Damage lists the state that a resnapshot cannot correct, and so must rebuild.

@@ -25,6 +25,10 @@ func prepare(ctx context.Context, env *Env, intent Intent, last checkpoint.Head)
 	if !intent.StartOver && !IsEmptied(last.Manifest) {
 		facts.Stored = intent.clients.stored
 	}
+	if facts.Outline.TakesRequests() { // Other jobs are edited too rarely to justify the memory.
+		env.types.Age()
+		facts.types = &env.types
+	}
 	for {
 		facts.Now = env.Clock.Now()
 		d := Decide(facts, intent)

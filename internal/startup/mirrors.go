@@ -1,6 +1,7 @@
 package startup
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -17,6 +18,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/plan/mirror"
+	"github.com/sabot-stream/sabot/internal/rows/schemacodec"
 )
 
 // mirrorPlanner lists the tables of a job's mirrors, and decides on them; see package mirror.
@@ -328,6 +330,12 @@ func copiedTables(all []plan.MirrorTable) []plan.MirrorTable {
 
 // withMirrors returns a plan with the nodes of the mirrored tables.
 func withMirrors(p *plan.Plan, mirrors []plannedMirror) *plan.Plan {
+	for _, n := range p.Nodes {
+		if listing := queriedTable(mirrors, n).Listing; listing != nil {
+			n.Mirror = new(*n.Mirror)
+			n.Mirror.Listing = listing
+		}
+	}
 	for _, m := range mirrors {
 		p.Nodes = m.Expand(p.Nodes, m.tables, m.at)
 	}
@@ -407,4 +415,35 @@ func listedSource(n *plan.Node) Source {
 	// it harmless if another process has begun the same copy.
 	start := n.Impl.(connectors.CaptureSource).Resnapshot("")
 	return Source{Schema: listing.Columns, Splits: []connectors.Split{{ID: connectors.SplitID(listing.Split), Start: start}}}
+}
+
+// queriedTable returns the table of a mirror from which a node feeds a query, or the zero value.
+func queriedTable(mirrors []plannedMirror, n *plan.Node) mirror.Table {
+	if n.Mirror == nil {
+		return mirror.Table{}
+	}
+	for _, m := range mirrors {
+		for _, t := range m.tables {
+			if n.QueriesTable(m.Name, t.MirrorTable) {
+				return t
+			}
+		}
+	}
+	return mirror.Table{}
+}
+
+// isListedAsKnown reports whether the listing of a mirror proves that the source of a query would
+// describe its table as it is committed. Both may be nil.
+func isListedAsKnown(listing *plan.MirrorListing, known *connectors.Known) bool {
+	if listing == nil || known == nil || known.Schema == nil || len(known.Splits) != 1 {
+		return false
+	}
+	listed := listing.Columns
+	was, is := connectors.IdentityOf(known.Schema), connectors.IdentityOf(listed)
+	if len(was.Fields) == 0 { // Without ids, another table may have the same columns.
+		return false
+	}
+	// A listing also identifies the database, which only a copy needs.
+	is.Objects = is.Objects[:min(len(is.Objects), len(was.Objects))]
+	return bytes.Equal(schemacodec.Encode(connectors.WithIdentity(listed, is)), schemacodec.Encode(known.Schema))
 }

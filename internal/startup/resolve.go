@@ -44,7 +44,7 @@ func resolve(ctx context.Context, env *Env, intent Intent, facts *Facts) error {
 	if err != nil {
 		return err
 	}
-	d := &describer{ctx: ctx, was: &plan.Plan{}, bytes: map[string]int64{}}
+	d := &describer{ctx: ctx, was: &plan.Plan{}, mirrors: mirrors, bytes: map[string]int64{}}
 	if hasProgress(last) && !intent.StartOver {
 		d.old, d.was = last, facts.Stored
 	}
@@ -55,7 +55,8 @@ func resolve(ctx context.Context, env *Env, intent Intent, facts *Facts) error {
 	}
 	d.req = connectors.DescribeRequest{Env: env.ForConnectors(d.old.GetRun()), Starting: true, ColumnsOnly: true}
 	req := planner.Start{Earlier: d.was, Describe: d.describe, Resnapshot: intent.Resnapshot, Rebuild: intent.Rebuild,
-		SourceBytes: d.bytes, DisabledRules: intent.DisableRules, Mirrors: describeMirrors(mirrors)}
+		SourceBytes: d.bytes, DisabledRules: intent.DisableRules, Mirrors: describeMirrors(mirrors), Types: facts.types,
+		DescribeUnread: d.describeUnread}
 	if d.old != nil {
 		req.Dropped = intent.droppedColumns(d.was)
 		req.Stored = edit.StoredTables(d.old, d.was)
@@ -65,7 +66,7 @@ func resolve(ctx context.Context, env *Env, intent Intent, facts *Facts) error {
 	}
 	p, unbound, err := d.compile(env, intent, outline, req)
 	if err == nil && d.hasAsked { // the use of JSON operators decides which types are inferred
-		if d.req.Schemaless, d.req.JSONMembers = planner.Schemaless(p); len(d.req.Schemaless)+len(d.req.JSONMembers) > 0 {
+		if d.req.Schemaless, d.req.JSONMembers = schemalessOf(p); len(d.req.Schemaless)+len(d.req.JSONMembers) > 0 {
 			p, unbound, err = d.compile(env, intent, outline, req)
 		}
 	}
@@ -150,6 +151,8 @@ type describer struct {
 	old *pb.Manifest // nil in a new run
 	was *plan.Plan
 
+	mirrors []plannedMirror
+
 	bytes map[string]int64 // as in planner.Start.SourceBytes
 
 	hasAsked bool // a connector has described its columns
@@ -158,9 +161,34 @@ type describer struct {
 	failure error
 }
 
+// describeUnread implements planner.Start.DescribeUnread.
+func (d *describer) describeUnread(n *plan.Node) (*arrow.Schema, error) {
+	if t := queriedTable(d.mirrors, n); t.Listing != nil && t.IsOnDemand() {
+		return t.Listing.Columns, nil
+	}
+	return d.describe(n)
+}
+
+// capturedColumns returns the columns of a mirrored table if the job captures it, and it has not
+// changed. Otherwise it returns nil.
+func (d *describer) capturedColumns(n *plan.Node) *arrow.Schema {
+	t := queriedTable(d.mirrors, n)
+	if t.Listing == nil {
+		return nil
+	}
+	was, _ := d.was.MirrorOf(n.Mirror.Name).Table(t.Schema, t.Table)
+	if known := knownOf(d.old, was.Reader); isListedAsKnown(t.Listing, known) {
+		return known.Schema
+	}
+	return nil
+}
+
 func (d *describer) describe(n *plan.Node) (schema *arrow.Schema, err error) {
 	if d.failure != nil && d.failed.Name == n.Name {
 		return nil, d.failure
+	}
+	if schema = d.capturedColumns(n); schema != nil {
+		return schema, nil
 	}
 	req := d.req
 	d.hasAsked = d.hasAsked || n.Source == nil || !n.Source.Constant

@@ -22,7 +22,7 @@ import (
 	"github.com/sabot-stream/sabot/run"
 )
 
-func TestOnlyAnEditDecodesAPlan(t *testing.T) {
+func TestARunningJobDecodesNoPlan(t *testing.T) {
 	defer debug.SetGCPercent(debug.SetGCPercent(-1)) // a collection may release a plan between two uses
 	c := startShop(t, takesViews+ownView).connect()
 	c.want("table shop.total", "60")
@@ -39,8 +39,8 @@ func TestOnlyAnEditDecodesAPlan(t *testing.T) {
 		c.do("create materialized view shop.n as select count(*) from orders")
 		c.want("table shop.n", "6")
 	})
-	if decoded != 1 {
-		t.Errorf("an edit has decoded %d plans, want 1", decoded)
+	if decoded != 0 {
+		t.Errorf("an edit has decoded %d plans", decoded)
 	}
 }
 

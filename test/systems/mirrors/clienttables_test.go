@@ -212,3 +212,27 @@ func TestBuildWaitsForASlot(t *testing.T) {
 	}
 	r.awaitFresh("k", "3")
 }
+
+func TestAnEditDoesNotConnectForEachTable(t *testing.T) {
+	const tables = 20
+	postgres := servertest.StartPostgres(t)
+	db := postgres.Database(t)
+	t.Parallel()
+	t.Cleanup(db.DropSlots)
+	r := newClientTables(t, db.Exec, fmt.Sprintf("connector = 'postgres', url = '%s', create = true", db.URL), false)
+	db.Exec("alter system set log_connections = on", "select pg_reload_conf()")
+	query := "table a"
+	for i := range tables {
+		db.Exec(fmt.Sprintf("create table t%d (like a including all)", i))
+		query += fmt.Sprint(" union all table t", i)
+	}
+	r.send("create materialized view meters.everything as " + query)
+	r.run()
+	r.send(createSumOfW + "(" + query + ") t")
+	connections := func() int { return strings.Count(postgres.Log(), "connection authorized") }
+	before := connections()
+	r.run()
+	if n := connections() - before; n == 0 || n >= tables {
+		t.Errorf("the edit has made %d connections beside %d tables", n, tables)
+	}
+}
