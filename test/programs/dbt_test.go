@@ -208,6 +208,10 @@ func TestDbtBuildFailsWherePostgresDoes(t *testing.T) {
 	p.run(p.ours, "build")
 	p.run(p.theirs, "build")
 	p.connect().equalsPostgres("expected", []string{"rates", "empty", "keyless", "hooked", "key"})
+	left, err := p.connect().rows("select 1 from pg_matviews where matviewname ~ '__dbt'")
+	if len(left) > 0 || err != nil {
+		t.Errorf("the contracts have left %d views behind (%v)", len(left), err)
+	}
 
 	writeCodes("abc")
 	writeModels("(9), (9), (null)")
@@ -220,6 +224,8 @@ func TestDbtBuildFailsWherePostgresDoes(t *testing.T) {
 			}
 		}
 	}
+	// The failed models keep their earlier rows.
+	p.connect().equalsPostgres("expected", []string{"key", "present", "small", "known", "coded", "ratio"})
 }
 
 // Nothing runs between the reads: the schedule never fires.

@@ -155,6 +155,13 @@
     {% endfor %}
   {% endif %}
 
+  {# A second view reads the model during its build. If that one fails, the job undoes the transaction. #}
+  {% set checks = sabot_checks(constraints) %}
+  {% set guard = make_intermediate_relation(relation, '__dbt_contract') %}
+  {% set is_guarded = checks and not (was_stored and sabot_has_query(query)) %}
+  {% if load_cached_relation(guard) %}{% do statements.append('drop materialized view ' ~ guard) %}{% endif %}
+  {% if is_guarded %}{% do statements.append(sabot_guard(guard, checks)) %}{% endif %}
+
   {# The job applies the transaction as one edit, and COMMIT returns when the view is built. #}
   {% call statement('main') -%}
     begin;
@@ -171,7 +178,9 @@
   {% if statements %}{% call statement('details') %}{{ statements | join(';\n') }}{% endcall %}{% endif %}
   {{ adapter.commit() }}
 
-  {% do sabot_check_constraints(constraints) %}
+  {% if is_guarded %}{% do run_query('drop materialized view ' ~ guard) %}{% endif %}
+  {# An unchanged model has no build, and the records of a stream do not fail one. #}
+  {% for constraint, condition in checks %}{% do sabot_refuse_rows(constraint, condition) %}{% endfor %}
   {% if was_stored %}{% do sabot_check_unchanged(indexes) %}{% endif %}
   {# Hooks and persist_docs may query the view, which exists only now. #}
   {% if post_hooks or has_late_docs %}
@@ -220,21 +229,36 @@
   {{ return(statements) }}
 {% endmacro %}
 
-{% macro sabot_check_constraints(constraints) %}
+{# Returns the name of each constraint, and the condition for the rows that violate it. #}
+{% macro sabot_checks(constraints) %}
+  {% set checks = [] %}
   {% for c in constraints %}
     {% set columns = '(' ~ c.columns | join(', ') ~ ')' %}
     {% if c.type in ('not_null', 'primary_key') %}
-      {% do sabot_refuse_rows('the not-null constraint on ' ~ columns, 'not ' ~ columns ~ ' is not null') %}
+      {% do checks.append(['the not-null constraint on ' ~ columns, 'not ' ~ columns ~ ' is not null']) %}
     {% elif c.type == 'check' and c.expression %}
-      {% do sabot_refuse_rows('the check constraint ' ~ c.expression, 'not (' ~ c.expression ~ ')') %}
+      {% do checks.append(['the check constraint ' ~ c.expression, 'not (' ~ c.expression ~ ')']) %}
     {% elif c.type == 'foreign_key' and (c.to or '(' in (c.expression or '')) %}
       {% set parent = [c.to, c.to_columns | join(', ')] if c.to else c.expression.split(')')[0].split('(') %}
-      {% do sabot_refuse_rows('the foreign key ' ~ columns, columns ~ ' is not null and (' ~ columns ~ ' in (select '
-        ~ parent[1] ~ ' from ' ~ parent[0] ~ ')) is not true') %}
+      {% do checks.append(['the foreign key ' ~ columns, columns ~ ' is not null and (' ~ columns ~ ' in (select '
+        ~ parent[1] ~ ' from ' ~ parent[0] ~ ')) is not true']) %}
     {% elif c.type != 'unique' %}
       {% do exceptions.warn('Sabot does not check the ' ~ c.type ~ ' constraint of ' ~ this ~ ': add a data test.') %}
     {% endif %}
   {% endfor %}
+  {{ return(checks) }}
+{% endmacro %}
+
+{% macro sabot_guard(guard, checks) %}
+  create materialized view {{ guard }} as select 1 as n from {{ this }} where
+  {%- for constraint, condition in checks %} {{ 'or' if not loop.first }}
+    not assert(({{ condition }}) is not true, {{ sabot_literal('a row of ' ~ this ~ ' violates ' ~ constraint) }})
+  {%- endfor %}
+{% endmacro %}
+
+{% macro sabot_has_query(query) %}
+  {% set stored = run_query('select pg_get_viewdef(' ~ sabot_literal(this.include(database=false)) ~ '::regclass)') %}
+  {{ return(stored[0][0].strip(' ;') == query) }}
 {% endmacro %}
 
 {# The job does not build an unchanged model again, and dbt does not print the warnings that its readers get. #}
