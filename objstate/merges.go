@@ -250,3 +250,46 @@ func (m *Merges) Scan(i int, table Spec, keyFields []arrow.Field,
 	}
 	return &StorageError{table.Name, err}
 }
+
+// EachKey yields the stream key of each row in some small segments, including tombstones. The
+// argument of yield is valid only during the call.
+func EachKey(fetch Fetch, refs []Ref, keyFields []arrow.Field, yield func(key []byte)) error {
+	decoder, err := rowkey.NewDecoder(keyFields)
+	if err != nil {
+		return err
+	}
+	var spans []Span
+	index := map[segmentID]int{}
+	for _, r := range refs {
+		if _, ok := index[segmentID{r.Object, r.Offset}]; !ok {
+			index[segmentID{r.Object, r.Offset}] = len(spans)
+			spans = append(spans, r.span(0, r.Length))
+		}
+	}
+	bodies, err := fetch.withInline()(spans)
+	if err != nil {
+		return err
+	}
+	segments := make([]*segment.Reader, len(spans))
+	for _, r := range refs {
+		at := index[segmentID{r.Object, r.Offset}]
+		if segments[at] == nil {
+			if segments[at], err = r.open(bodies[at]); err != nil {
+				return err
+			}
+		}
+		cursor := segments[at].Cursor(segments[at].Schema(), r.Bounds.Lo, r.Bounds.Hi, r.Length)
+		err := segment.Merge([]*segment.Cursor{cursor}, func(rows *segment.Rows, i int) error {
+			key := rows.Key(i)[4:]
+			n, err := decoder.Len(key)
+			if err == nil {
+				yield(key[:n])
+			}
+			return err
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}

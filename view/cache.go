@@ -1,6 +1,7 @@
 package view
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"sync"
@@ -9,69 +10,99 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/base/clock"
+	"github.com/sabot-stream/sabot/internal/storage/diskcache"
 	"github.com/sabot-stream/sabot/internal/storage/fetch"
 	"github.com/sabot-stream/sabot/objstate"
 	"github.com/sabot-stream/sabot/objstore"
 )
 
 // Cache serves the jobs of a bucket to many readers, such as the sessions of a server. It keeps the
-// newest checkpoint of each job, and the indexes, filters and blocks that lookups have read. A
-// repeated lookup then takes only the request of Newest. It is safe for concurrent use.
+// newest commit of each job, and the data that lookups and scans have read. It is safe for
+// concurrent use.
 //
-// That request is never skipped, because any interval in which a manifest counted as fresh would
-// hide commits.
+// Newest, Recent and Next never return an older commit than any of them had returned before the call.
 type Cache struct {
 	bucket   objstore.Bucket
 	plans    checkpoint.Cache
 	fetcher  *fetch.Fetcher
 	segments *objstate.Cache
 
+	life    context.Context //nolint:containedctx // polls outlive the reads that have caused them
+	end     context.CancelFunc
+	running sync.WaitGroup
+
 	mu   sync.Mutex
 	jobs map[string]*cachedJob
 }
 
 const (
-	// MaxRefreshes bounds the concurrent requests for the manifest of one job. With only one, a slow
+	// MaxRefreshes bounds the concurrent requests of Newest for one job. With only one, a slow
 	// request would delay all readers, and most would wait for two requests in sequence.
 	MaxRefreshes = 4
 	// sharedGets bounds the concurrent requests for state, which all readers share.
 	sharedGets = 128
 )
 
-// cachedJob is the state of one job. Its requests are numbered in the order in which they begin.
-// Cache.mu guards all fields but slots.
+// cachedJob is the state of one job. Cache.mu guards the fields from users on.
 type cachedJob struct {
-	slots chan struct{} // has an element for each request in flight
-	users int           // calls of Newest
-	begun uint64        // number of the last request
+	name  string
+	slots chan struct{} // has an element for each request of Newest in flight
+	hot   hotTables
 
-	latest  refresh // the result with the highest number
-	failure failureCheck
+	users int    // calls, and the goroutine that polls
+	begun uint64 // number of the last request
+
+	latest    *commit // never nil
+	confirmed request // the last one that has found no newer commit
+	failure   failureCheck
+
+	isPolled bool
+	lastRead time.Time // by Recent
+	waiting  int       // calls of Next
+	news     *news
 }
 
-// refresh is the result of a request for a manifest.
-type refresh struct {
-	number  uint64
+// request identifies a request for a manifest. Requests are numbered in the order in which they begin.
+type request struct {
+	number uint64
+	began  time.Time
+}
+
+// commit is a version of a job's manifest.
+type commit struct {
 	view    *View // nil if the job does not exist
 	version objstore.Version
-	err     error // wraps objstore.ErrNotFound if view is nil
+	err     error     // wraps objstore.ErrNotFound if view is nil
+	seen    time.Time // when its request ended
 }
 
-// NewCache returns a cache whose indexes, filters and blocks take at most the given number of
-// bytes. The caller must close it before the bucket.
-func NewCache(bucket objstore.Bucket, bytes int64) *Cache {
-	return &Cache{
+// NewCache returns a cache whose data takes at most the given number of bytes. The caller must
+// close it before the bucket.
+func NewCache(bucket objstore.Bucket, bytes int64) *Cache { return NewTieredCache(bucket, bytes, nil) }
+
+// NewTieredCache is like NewCache, but also keeps data in a disk cache, which may be nil. It is meant
+// for the SQL server. The caller closes the disk cache last.
+func NewTieredCache(bucket objstore.Bucket, bytes int64, disk *diskcache.Cache) *Cache {
+	c := &Cache{
 		bucket:   bucket,
-		fetcher:  fetch.New(bucket, fetch.Options{InFlight: sharedGets}),
+		fetcher:  fetch.New(bucket, fetch.Options{InFlight: sharedGets, Cache: disk}),
 		segments: &objstate.Cache{Limit: bytes},
 		jobs:     map[string]*cachedJob{},
 	}
+	c.life, c.end = context.WithCancel(context.Background())
+	return c
 }
 
 // Close closes all views of the cache.
-func (c *Cache) Close() { c.fetcher.Close() }
+func (c *Cache) Close() {
+	c.mu.Lock()
+	c.end()
+	c.mu.Unlock()
+	c.running.Wait()
+	c.fetcher.Close()
+}
 
-// Bytes returns the size of the indexes, filters and blocks in the cache.
+// Bytes returns the size of the data that the cache holds in memory.
 func (c *Cache) Bytes() int64 { return c.segments.Bytes() }
 
 // Newest returns a view that has every commit which had returned before the call. If the job does
@@ -85,30 +116,28 @@ func (c *Cache) Newest(ctx context.Context, job string) (*View, error) {
 		return nil, err
 	}
 	j, arrived := c.enter(job)
-	defer c.leave(job, j)
+	defer c.leave(j)
 	select {
 	case j.slots <- struct{}{}:
 		defer func() { <-j.slots }()
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
-	c.mu.Lock()
-	known := j.latest
-	// A request that began before this call may have missed a commit that the caller knows of.
-	if known.number > arrived {
+	for {
+		c.mu.Lock()
+		latest, confirmed := j.latest, j.confirmed
 		c.mu.Unlock()
-		return known.view, known.err
+		// A request that began before this call may have missed a commit that the caller knows of.
+		if confirmed.number > arrived {
+			return latest.view, latest.err
+		}
+		r, known := c.begin(j)
+		found, err := c.read(ctx, j, known)
+		if err != nil {
+			return nil, err // not shared, because its cause may be the context of this caller
+		}
+		c.install(j, r, known, found)
 	}
-	j.begun++
-	number := j.begun
-	c.mu.Unlock()
-
-	r := c.read(ctx, job, known)
-	if r.err != nil && !errors.Is(r.err, objstore.ErrNotFound) {
-		return nil, r.err // not shared, because its cause may be the context of this caller
-	}
-	r.number = number
-	return c.install(j, r), r.err
 }
 
 // enter returns the state of a job, and the number of its last request.
@@ -117,79 +146,107 @@ func (c *Cache) enter(job string) (*cachedJob, uint64) {
 	defer c.mu.Unlock()
 	j := c.jobs[job]
 	if j == nil {
-		j = &cachedJob{slots: make(chan struct{}, MaxRefreshes)}
+		j = &cachedJob{name: job, slots: make(chan struct{}, MaxRefreshes), latest: &commit{}}
 		c.jobs[job] = j
 	}
 	j.users++
 	return j, j.begun
 }
 
-// leave drops the state of a job that does not exist, because clients can ask for any name.
-func (c *Cache) leave(job string, j *cachedJob) {
+// maxCachedJobs is the number of entries up to which a Cache remembers that a job does not exist.
+// Statements look for a job in each schema of their search path, but clients can ask for any name.
+const maxCachedJobs = 1024
+
+func (c *Cache) leave(j *cachedJob) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	j.users--
-	if j.users == 0 && j.latest.view == nil {
-		delete(c.jobs, job)
+	if len(c.jobs) <= maxCachedJobs {
+		return
+	}
+	for name, other := range c.jobs {
+		if other.users == 0 && other.latest.view == nil {
+			delete(c.jobs, name)
+		}
 	}
 }
 
+// begin numbers a request, and returns the commit that is known before it.
+func (c *Cache) begin(j *cachedJob) (request, *commit) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	j.begun++
+	return request{j.begun, clock.Real().Now()}, j.latest
+}
+
 // read requests the manifest of a job, and decodes it unless it is the known one.
-func (c *Cache) read(ctx context.Context, job string, known refresh) refresh {
-	store := checkpoint.Store{Bucket: c.bucket, Paths: checkpoint.NewPaths(job), Clock: clock.Real(), Cache: &c.plans}
+func (c *Cache) read(ctx context.Context, j *cachedJob, known *commit) (*commit, error) {
+	store := checkpoint.Store{Bucket: c.bucket, Paths: checkpoint.NewPaths(j.name), Clock: clock.Real(), Cache: &c.plans}
 	manifest, version, err := store.FindIfChanged(ctx, known.version)
 	switch {
+	case errors.Is(err, objstore.ErrNotFound) && known.err != nil:
+		return known, nil
+	case errors.Is(err, objstore.ErrNotFound):
+		return &commit{err: err}, nil
 	case err != nil:
-		return refresh{err: err}
+		return nil, err
 	case manifest == nil:
-		return known
+		return known, nil
 	}
-	v := &View{store: store, fetcher: c.fetcher, segments: c.segments, shared: true, now: store.Clock.Now}
+	v := &View{store: store, fetcher: c.fetcher, segments: c.segments, shared: true, now: store.Clock.Now, hot: &j.hot}
+	found := &commit{view: v, version: version, seen: store.Clock.Now()}
 	var earlier *definition
 	if known.view != nil {
 		earlier = known.view.current().defined
 	}
 	v.snap = v.version(manifest, nil, earlier)
-	return refresh{view: v, version: version}
+	return found, nil
 }
 
-// install records a result unless a later request has overtaken it, and returns its view.
-func (c *Cache) install(j *cachedJob, r refresh) *View {
+// install records the commit that a request has found. known is the result of begin.
+//
+// The bucket may serve overlapping requests in either order. If two of them have found different
+// new commits, it is unknown which is newer, so the result that arrives last is ignored.
+func (c *Cache) install(j *cachedJob, r request, known, found *commit) {
 	c.mu.Lock()
-	defer c.mu.Unlock()
-	old := j.latest
-	if r.version == old.version { // concurrent requests have each decoded the same commit
-		r.view = old.view
+	isNewer := j.latest == known && found != known
+	if isNewer {
+		j.latest = found
+		j.announce(nil)
 	}
-	if r.number < old.number {
-		return r.view
+	isCovered := found == known || found.version == j.latest.version
+	if isCovered && r.number > j.confirmed.number {
+		j.confirmed = r
 	}
-	j.latest = r
-	if old.view != nil && old.view != r.view {
+	c.mu.Unlock()
+	if isNewer && known.view != nil {
 		var kept *pb.Manifest
-		if r.view != nil {
-			kept = r.view.Manifest()
+		if found.view != nil {
+			kept = found.view.Manifest()
 		}
-		forgetGarbage(c.segments, old.view.Manifest(), kept)
+		known.view.forgetGarbage(known.view.Manifest(), kept)
 	}
-	return r.view
 }
 
 // forgetGarbage frees the entries of the objects that a new manifest, which may be nil, has dropped.
-func forgetGarbage(segments *objstate.Cache, old, next *pb.Manifest) {
+func (v *View) forgetGarbage(old, next *pb.Manifest) {
+	if !bytes.Equal(old.Definition.GetDigest(), next.GetDefinition().GetDigest()) { // A view may be gone.
+		v.segments.Forget(old.Job)
+	}
 	kept := map[string]bool{}
 	for _, o := range next.GetObjects() {
 		kept[o.Key] = true
 	}
 	for _, o := range old.Objects {
 		if !kept[o.Key] {
-			segments.Forget(o.Key)
+			v.segments.Forget(o.Key)
+			v.fetcher.Forget(fetch.Range{Object: o.Key, N: o.Size})
 		}
 	}
 }
 
-// A check for a failure is valid for failureLifetime. After failureRenewal, one caller repeats it
-// while the others still use it, so that they do not all ask when it expires.
+// A check for a failure is valid for failureLifetime. After failureRenewal, the next poll repeats it,
+// so that no reader has to wait for it.
 const (
 	failureLifetime = 5 * time.Second
 	failureRenewal  = 4 * time.Second
@@ -214,29 +271,36 @@ func (f failureCheck) answersFor(manifest *pb.Manifest) bool {
 	return manifest.Run == f.of.Run && manifest.Term == f.of.Term && manifest.FailingSinceUs == f.of.FailingSinceUs
 }
 
-// Failure is like View.Failure for a view from Newest, but its result may be up to five seconds old.
+// KnownFailure is like Failure, but reports false rather than send a request.
+func (c *Cache) KnownFailure(v *View) (cause string, ok bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	j := c.jobs[v.Manifest().Job]
+	if j == nil || !j.failure.answersFor(v.Manifest()) || ageOf(j.failure.began) >= failureLifetime {
+		return "", false
+	}
+	return j.failure.cause, true
+}
+
+// Failure is like View.Failure for a view of the cache, but its result may be up to five seconds old.
 // It asks sooner if the view's manifest shows that the job has failed or restarted, or has committed
 // after a failure.
 func (c *Cache) Failure(ctx context.Context, v *View) (string, error) {
-	manifest, now := v.Manifest(), clock.Real().Now()
-	j, _ := c.enter(manifest.Job)
-	defer c.leave(manifest.Job, j)
-	c.mu.Lock()
-	last := j.failure
-	age := now.Sub(last.began)
-	isDue := age >= failureLifetime || (age >= failureRenewal && !last.renewing)
-	if last.answersFor(manifest) && !isDue {
-		c.mu.Unlock()
-		return last.cause, nil
+	if cause, ok := c.KnownFailure(v); ok {
+		return cause, nil
 	}
-	j.failure.renewing = true
-	c.mu.Unlock()
+	return c.checkFailure(ctx, v)
+}
 
+func (c *Cache) checkFailure(ctx context.Context, v *View) (string, error) {
+	j, _ := c.enter(v.Manifest().Job)
+	defer c.leave(j)
+	began := clock.Real().Now()
 	cause, err := v.Failure(ctx)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if err == nil && !now.Before(j.failure.began) {
-		j.failure = failureCheck{of: manifest, began: now, cause: cause}
+	if err == nil && !began.Before(j.failure.began) {
+		j.failure = failureCheck{of: v.Manifest(), began: began, cause: cause}
 	}
 	return cause, err
 }

@@ -79,6 +79,8 @@ type Followed struct {
 	Columns []arrow.Field
 	Label   string
 	From    Cursor
+	// NoCopy is for a caller that can find the rows that it needs. A step with Load replaces each copy.
+	NoCopy bool
 }
 
 // Step is a part of the changes of one view.
@@ -91,6 +93,8 @@ type Step struct {
 	// Gap, unless it is NoGap, voids all rows that the view has delivered. The step then has no
 	// rows, and a new copy follows.
 	Gap Gap
+	// Load is the view from which the caller must read its rows; see Followed.NoCopy.
+	Load *Materialized
 }
 
 // Follower reads the rows of some views of one job, and then their changes. It pins nothing, and so
@@ -217,9 +221,16 @@ func (f *Follower) step(ctx context.Context) (*Step, error) {
 	for i, t := range f.tracks {
 		gap := t.view.gapAfter(t.cursor, t.log)
 		if t.cursor.isEmpty() {
-			t.beginCopy()
-		} else if gap != NoGap {
-			t.beginCopy()
+			gap = NoGap
+		} else if gap == NoGap {
+			continue
+		}
+		t.beginCopy()
+		if t.NoCopy {
+			f.SkipCopy(i)
+			return &Step{View: i, Gap: gap, Load: t.view}, nil
+		}
+		if gap != NoGap {
 			return &Step{View: i, Gap: gap}, nil
 		}
 	}

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"sort"
 
 	"github.com/apache/arrow-go/v18/arrow/array"
 	"golang.org/x/sync/errgroup"
@@ -12,7 +11,6 @@ import (
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
-	"github.com/sabot-stream/sabot/internal/rows/rowkey"
 	"github.com/sabot-stream/sabot/objstate"
 	"github.com/sabot-stream/sabot/objstate/segment"
 )
@@ -63,11 +61,10 @@ func (v *View) getAll(ctx context.Context, name string, keys [][]any) ([][]Row, 
 	all, ctx2 := errgroup.WithContext(ctx)
 	for _, s := range lookups {
 		all.Go(func() error {
-			p, err := newPartitionReader(t, s.meta, v.segments)
+			p, err := v.snap.readerOf(t, []*pb.Partition{s.meta}, v.segments, v.cachedReads().In(ctx2))
 			if err != nil {
 				return err
 			}
-			p.use(ctx2, v.snap, s.meta, download(v.fetcher.Fetch))
 			p.found.begin(t.stored)
 			return g.read(p, s)
 		})
@@ -97,8 +94,7 @@ func (g *multiGet) lookups() (out []*partitionLookup) {
 	parts := g.snap.partitions(g.table)
 	by := make([]*partitionLookup, len(parts))
 	for n, w := range g.wants {
-		h := uint64(rowkey.Hash32(w.Hash))
-		i := sort.Search(len(parts), func(i int) bool { return parts[i].Hi > h })
+		i := partitionOf(parts, w)
 		if by[i] == nil {
 			by[i] = &partitionLookup{meta: parts[i]}
 			out = append(out, by[i])

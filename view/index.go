@@ -127,11 +127,10 @@ func (x *Index) Read(ctx context.Context, ranges []IndexRange, columns ...string
 
 // ranges adds the rows in some ranges of a stream key.
 func (r *rowReader) ranges(ctx context.Context, meta *pb.Partition, key []byte, ranges []IndexRange) error {
-	p, err := newPartitionReader(r.narrow, meta, r.view.segments)
+	p, err := r.snap.readerOf(r.narrow, []*pb.Partition{meta}, r.view.segments, r.view.cachedReads().In(ctx))
 	if err != nil {
 		return err
 	}
-	p.use(ctx, r.snap, meta, download(r.view.fetcher.Fetch))
 	wanted := make([]objstate.Range, len(ranges))
 	for i, x := range ranges {
 		wanted[i] = objstate.Range{Key: key, From: []byte(x.Lo), Descending: x.Reverse}

@@ -149,6 +149,10 @@ func (r *logReader) read(ctx context.Context, piece *pb.LogPiece) ([]viewlog.Fra
 	if checkpoint.IsInline(o) { // the checksum of the manifest covers it
 		return viewlog.Frames(piece, o.Inline[s.Offset:s.Offset+s.Length])
 	}
+	cache, name := r.view.view.segments, fmt.Sprint("log at ", s.Offset)
+	if body, ok := cache.Decoded(o.Key, name).([]byte); ok {
+		return viewlog.Frames(piece, body)
+	}
 	section := fetch.Range{Object: o.Key, Off: s.Offset, N: s.Length, Size: o.Size}
 	bodies, err := r.view.view.fetcher.Scan(ctx, []fetch.Range{section})
 	if err != nil {
@@ -157,6 +161,9 @@ func (r *logReader) read(ctx context.Context, piece *pb.LogPiece) ([]viewlog.Fra
 	if got := crc32.Checksum(bodies[0], castagnoli); got != s.Crc {
 		return nil, base.Damaged(fmt.Errorf("read the history of view %s in %s at %d: checksum %08x, want %08x",
 			r.view.QualifiedName(), o.Key, s.Offset, got, s.Crc))
+	}
+	if s.Length <= r.view.view.smallBytes() { // Other subscribers are about to need it.
+		cache.SetDecoded(o.Key, name, slices.Clone(bodies[0]), s.Length)
 	}
 	return viewlog.Frames(piece, bodies[0])
 }

@@ -2,10 +2,13 @@ package view
 
 import (
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"iter"
 	"slices"
+	"sort"
+	"sync"
 	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -71,6 +74,9 @@ type Materialized struct {
 	snap  *version
 	table *table
 	held  *pb.HeldRows // nil if readers get the current rows of the table
+
+	digest   func() [sha256.Size]byte // computes digestOfRows once
+	decoding chan struct{}            // has an element while a reader fills the cache of decoded rows
 }
 
 // Earlier identifies the checkpoint whose rows a view has while it is being built, or has failed.
@@ -153,6 +159,8 @@ func (m *Materialized) use(t *table) {
 	}
 	m.Schema, m.Key, m.Omitted, m.table = arrow.NewSchema(fields, nil), slices.Clone(t.Key), t.Omitted, t
 	m.Watermark = t.watermark
+	m.digest = sync.OnceValue(m.digestOfRows)
+	m.decoding = make(chan struct{}, 1)
 	for i := range m.Key {
 		m.Key[i].Type, m.Key[i].Nullable = t.withLabels(m.Key[i].Type), true
 	}
@@ -234,6 +242,13 @@ func named(name string) func(arrow.Field) bool {
 // given columns. The batches need no release. An error ends the iteration; ErrStale means that the
 // checkpoint is no longer retained.
 func (m *Materialized) Scan(ctx context.Context, columns ...string) iter.Seq2[arrow.RecordBatch, error] {
+	if m.view.smallBytes() > 0 && m.Rows <= SmallRows {
+		return m.scanDecoded(ctx, columns)
+	}
+	return m.scanSegments(ctx, columns)
+}
+
+func (m *Materialized) scanSegments(ctx context.Context, columns []string) iter.Seq2[arrow.RecordBatch, error] {
 	return m.read(ctx, columns, func(r *rowReader, partitions []*pb.Partition) error {
 		merges := m.view.mergesOf(ctx, m.snap, r.narrow, partitions)
 		defer merges.Close()
@@ -256,16 +271,7 @@ func (m *Materialized) Lookup(ctx context.Context, keys []arrow.Array,
 		return func(yield func(arrow.RecordBatch, error) bool) { yield(nil, err) }
 	}
 	return m.read(ctx, columns, func(r *rowReader, partitions []*pb.Partition) error {
-		for _, p := range partitions {
-			keys := slices.DeleteFunc(slices.Clone(wanted), func(k objstate.LookupKey) bool {
-				hash := uint64(rowkey.Hash32(k.Hash))
-				return hash < p.Lo || hash >= p.Hi
-			})
-			if err := r.lookup(ctx, p, keys); err != nil {
-				return err
-			}
-		}
-		return nil
+		return r.lookup(ctx, partitions, wanted)
 	})
 }
 
@@ -306,6 +312,7 @@ func (m *Materialized) read(ctx context.Context, columns []string,
 // readTable is read for the view's own table, or for that of an index, which has the same columns.
 func (m *Materialized) readTable(ctx context.Context, t *table, columns []string,
 	fill func(*rowReader) error, yield func(arrow.RecordBatch, error) bool) {
+	m.view.hot.note(t)
 	r, err := m.newRowReader(t, columns, yield)
 	if err != nil {
 		yield(nil, err)
@@ -366,11 +373,11 @@ func (m *Materialized) newRowReader(t *table, columns []string,
 // scanKey adds the rows of one key.
 func (r *rowReader) scanKey(ctx context.Context, meta *pb.Partition, k objstate.LookupKey) error {
 	hash := uint64(rowkey.Hash32(k.Hash))
-	p, err := newPartitionReader(r.narrow, &pb.Partition{Lo: hash, Hi: hash + 1}, nil)
+	ofKey := &pb.Partition{Lo: hash, Hi: hash + 1, Refs: meta.Refs}
+	p, err := r.snap.readerOf(r.narrow, []*pb.Partition{ofKey}, nil, download(r.view.fetcher.Scan).In(ctx))
 	if err != nil {
 		return err
 	}
-	p.use(ctx, r.snap, meta, download(r.view.fetcher.Scan))
 	return p.reader.Scan(func(found, _ []byte, rows *segment.Rows, i int) error {
 		if string(found) != string(k.Key) {
 			return nil
@@ -379,19 +386,29 @@ func (r *rowReader) scanKey(ctx context.Context, meta *pb.Partition, k objstate.
 	})
 }
 
-// maxFoundBytes limits the rows that a lookup collects from one partition.
+// maxFoundBytes limits the rows that a lookup collects at once.
 const maxFoundBytes = 4 << 20
 
-// lookup adds the rows of keys in one partition.
-func (r *rowReader) lookup(ctx context.Context, meta *pb.Partition, keys []objstate.LookupKey) error {
-	if len(keys) == 0 {
+// partitionOf returns the index of the partition that has a key, or len(partitions).
+func partitionOf(partitions []*pb.Partition, k objstate.LookupKey) int {
+	return sort.Search(len(partitions), func(i int) bool { return partitions[i].Hi > uint64(rowkey.Hash32(k.Hash)) })
+}
+
+// lookup adds the rows of some keys. All partitions share its rounds of requests.
+func (r *rowReader) lookup(ctx context.Context, all []*pb.Partition, keys []objstate.LookupKey) error {
+	var partitions []*pb.Partition
+	for _, k := range keys {
+		if i := partitionOf(all, k); i < len(all) && !slices.Contains(partitions, all[i]) {
+			partitions = append(partitions, all[i])
+		}
+	}
+	if partitions == nil {
 		return nil
 	}
-	p, err := newPartitionReader(r.narrow, meta, r.view.segments)
+	p, err := r.snap.readerOf(r.narrow, partitions, r.view.segments, r.view.cachedReads().In(ctx))
 	if err != nil {
 		return err
 	}
-	p.use(ctx, r.snap, meta, download(r.view.fetcher.Fetch))
 	p.found.begin(r.narrow.stored)
 	fits := func() bool { return p.found.rows.Bytes() < maxFoundBytes }
 	if err := p.reader.Find(keys, func(key, suffix []byte, rows *segment.Rows, i int) {
@@ -409,13 +426,13 @@ func (r *rowReader) lookup(ctx context.Context, meta *pb.Partition, keys []objst
 		}
 		return nil
 	}
-	// The key need not be unique, so its rows may be too many to collect. A scan merges them as a stream.
-	for _, k := range keys {
-		if err := r.scanKey(ctx, meta, k); err != nil {
-			return err
-		}
+	if len(keys) == 1 { // The key need not be unique, so a scan must merge its rows as a stream.
+		return r.scanKey(ctx, partitions[0], keys[0])
 	}
-	return nil
+	if err := r.lookup(ctx, all, keys[:len(keys)/2]); err != nil {
+		return err
+	}
+	return r.lookup(ctx, all, keys[len(keys)/2:])
 }
 
 // add adds all copies of a stored row.

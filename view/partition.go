@@ -19,39 +19,34 @@ const filterBytes = 64 << 20
 // filters of one checkpoint, so it rarely reaches its limit.
 func newIndexCache() *objstate.Cache { return &objstate.Cache{Limit: 1 << 30, IndexesOnly: true} }
 
-// partitionReader reads one partition of a table. It is not safe for concurrent use.
+// partitionReader reads some partitions of a table. It is not safe for concurrent use.
 type partitionReader struct {
-	snap   *version
-	meta   *pb.Partition
 	reader *objstate.Reader
-	fetch  objstate.Fetch // of the current call
 	found  lookupResult
 }
 
-// newPartitionReader returns a reader of the hashes of m. Scans pass no cache, so they evict nothing.
-func newPartitionReader(t *table, m *pb.Partition, cache *objstate.Cache) (*partitionReader, error) {
-	x := &partitionReader{}
+// readerOf returns a reader of at least one partition. Scans pass no cache, so they evict nothing.
+func (s *version) readerOf(t *table, partitions []*pb.Partition, cache *objstate.Cache,
+	fetch objstate.Fetch) (*partitionReader, error) {
+	hashes := rowkey.Range{Lo: partitions[0].Lo}
+	for _, p := range partitions {
+		hashes.Lo, hashes.Hi = min(hashes.Lo, p.Lo), max(hashes.Hi, p.Hi)
+	}
+	refs := slices.Concat(s.inputsFrom(0, t, partitions)...)
 	store, err := objstate.NewStore(objstate.Options{
-		Ranges:    []rowkey.Range{{Lo: m.Lo, Hi: m.Hi}},
+		Ranges:    []rowkey.Range{hashes},
 		KeyFields: t.Key,
 		Cache:     cache,
 		Memory:    objstate.NewMemory(16 * filterBytes), // filters may use a sixteenth of it
 		Refs: func() objstate.Version {
-			return objstate.Version{ID: x.snap, Of: func(string) []objstate.Ref { return x.snap.refs(x.meta, t) }}
+			return objstate.Version{ID: s, Of: func(string) []objstate.Ref { return refs }}
 		},
-		Fetch: func(spans []objstate.Span) ([][]byte, error) { return x.fetch(spans) },
+		Fetch: fetch,
 	})
 	if err != nil {
 		return nil, err
 	}
-	x.reader = store.Reader(t.spec())
-	return x, nil
-}
-
-// use sets the context, the checkpoint and the source of bytes for the next call.
-func (p *partitionReader) use(ctx context.Context, s *version, m *pb.Partition, d objstate.Download) {
-	p.snap, p.meta = s, m
-	p.fetch = d.In(ctx)
+	return &partitionReader{reader: store.Reader(t.spec())}, nil
 }
 
 // lookup reads the newest rows of the wanted keys, including deletes, into p.found.

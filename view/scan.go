@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"iter"
+	"slices"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
@@ -73,8 +74,32 @@ const scanReadSize = 2 << 20
 // mergesOf begins to read the partitions of a table. The caller must close the result.
 func (v *View) mergesOf(ctx context.Context, s *version, t *table, partitions []*pb.Partition) *objstate.Merges {
 	inputs := s.inputsFrom(0, t, partitions)
-	return objstate.NewMerges(v.fetcher.WithReadAhead(ctx), download(v.fetcher.Scan), inputs, scanReadSize)
+	// A table enters a cache only if it fits well, because it would otherwise evict everything,
+	// including its own beginning.
+	read := v.fetcher.Scan
+	segments, bytes := objstate.StoredSegments(slices.Concat(inputs...))
+	if bytes <= v.fetcher.CacheBytes()/4 {
+		read = v.fetcher.Fetch
+	}
+	source := v.segments.Before(download(read))
+	if bytes <= v.smallBytes() {
+		if err := v.segments.Load(ctx, download(read), segments); err != nil {
+			source = func(context.Context, []objstate.Span) ([][]byte, error) { return nil, err }
+		}
+	}
+	return objstate.NewMerges(v.fetcher.WithReadAhead(ctx), source, inputs, scanReadSize)
 }
+
+// smallBytes is the size up to which the segments or the decoded rows of a scan stay in memory.
+func (v *View) smallBytes() int64 {
+	if !v.shared {
+		return 0
+	}
+	return min(v.segments.Limit/8, 16<<20)
+}
+
+// cachedReads returns the source of bytes for lookups.
+func (v *View) cachedReads() objstate.Download { return v.segments.Before(download(v.fetcher.Fetch)) }
 
 // inputsFrom returns the segments of each partition that have rows from a hash32 on.
 func (s *version) inputsFrom(hash uint64, t *table, partitions []*pb.Partition) [][]objstate.Ref {

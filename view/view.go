@@ -40,8 +40,9 @@ type View struct {
 	store    checkpoint.Store
 	fetcher  *fetch.Fetcher
 	segments *objstate.Cache
-	own      bool // Close closes the fetcher
-	shared   bool // it belongs to a Cache
+	own      bool       // Close closes the fetcher
+	shared   bool       // it belongs to a Cache
+	hot      *hotTables // of its job in that Cache; may be nil
 	follow   bool
 	now      func() time.Time
 
@@ -169,7 +170,7 @@ func (v *View) Refresh(ctx context.Context) error {
 		cmp.Compare(manifest.CommittedUs, old.CommittedUs)) < 0 {
 		return nil // a concurrent Refresh has read a newer checkpoint
 	}
-	forgetGarbage(v.segments, v.snap.manifest, manifest)
+	v.forgetGarbage(v.snap.manifest, manifest)
 	v.snap = next
 	return nil
 }
@@ -248,6 +249,9 @@ func (v *View) at(ctx context.Context, name string, epoch *uint64, match func(*p
 // retains the view's checkpoint, and a stale view otherwise.
 func (v *View) readError(ctx context.Context, s *version, table string, err error) error {
 	if !errors.Is(err, objstore.ErrNotFound) {
+		if base.KindOf(err) == base.Corrupt { // The disk cache may have stored a damaged response.
+			v.fetcher.ForgetAll()
+		}
 		return fmt.Errorf("job %s at checkpoint %d: %w", s.manifest.Job, s.manifest.Epoch, err)
 	}
 	manifest, _, manifestErr := v.store.ReadBare(ctx)

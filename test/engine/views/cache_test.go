@@ -207,6 +207,47 @@ func TestCallersShareOnlyRequestsThatBeginAfterThem(t *testing.T) {
 	})
 }
 
+// slowToServe lets a test delay the next calls of Get, before or after they reach the bucket.
+type slowToServe struct {
+	objstore.Bucket
+	steps chan func(get func())
+}
+
+func (b *slowToServe) Get(ctx context.Context, key string) (body []byte, v objstore.Version, err error) {
+	get := func() { body, v, err = b.Bucket.Get(ctx, key) }
+	select {
+	case step := <-b.steps:
+		step(get)
+	default:
+		get()
+	}
+	return body, v, err
+}
+
+func TestCacheNeverReturnsToAnOlderCommit(t *testing.T) {
+	r := newRig(t, 1000)
+	r.until(20, nil)
+	synctest.Test(t, func(t *testing.T) {
+		bucket := &slowToServe{r.bucket, make(chan func(func()), 2)}
+		c := NewCache(bucket, 0)
+		defer c.Close()
+		newest(t, c)
+		r.repartition(4)
+		bucket.steps <- func(get func()) { time.Sleep(time.Second); get() }
+		bucket.steps <- func(get func()) { get(); time.Sleep(time.Minute) }
+		var callers sync.WaitGroup
+		for range 2 {
+			callers.Go(func() { newest(t, c) })
+			synctest.Wait()
+		}
+		r.repartition(8)
+		callers.Wait()
+		if c.Known("seen").Manifest().Nonce != r.manifest().Nonce {
+			t.Error("the answer to the later request has replaced a newer commit")
+		}
+	})
+}
+
 func TestCanceledCallerFailsNoOther(t *testing.T) {
 	r := newRig(t, 1000)
 	r.until(20, nil)

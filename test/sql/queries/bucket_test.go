@@ -165,7 +165,7 @@ func TestStatementStartsOverIfItsCommitIsCollected(t *testing.T) {
 func TestPinnedSessionFailsIfItsCommitIsCollected(t *testing.T) {
 	bucket := mem.New()
 	finishShop(t, bucket, 3000)
-	db := session.Open(session.Options{Bucket: bucket})
+	db := session.Open(session.Options{Bucket: bucket, Shared: 2}) // A cache would still have the rows.
 	defer db.Close()
 	s := db.Session()
 	read := func() error { return s.Run(t.Context(), "test", "table shop.orders", session.CSV(io.Discard)) }
