@@ -64,8 +64,12 @@ func (s *estimator) rows(n *Node) float64 {
 			s.domains[e.Name] = s.domains[e.Column]
 		}
 	}
+	domain := rows
+	if n.Op == ScanOp { // The few rows of a lookup do not match all rows of another table.
+		domain = max(rows, n.Table.WholeRows)
+	}
 	for _, c := range n.defines() {
-		s.domains[c] = cmp.Or(s.domains[c], rows)
+		s.domains[c] = cmp.Or(s.domains[c], domain)
 	}
 	s.known[n] = rows
 	return rows
@@ -79,7 +83,7 @@ func (s *estimator) compute(n *Node) (rows float64) {
 	case ScanOp, DeltaJoinOp:
 		return cmp.Or(s.size(n.Table), unknownRows)
 	case FilterOp:
-		return rows * selectivity(n.Exprs...)
+		return rows * Selectivity(n.Exprs...)
 	case JoinOp:
 		return s.join(n)
 	case AggregateOp:
@@ -119,7 +123,7 @@ func (s *estimator) join(n *Node) float64 {
 	if s.joinsOnKeyOf(n, 1) {
 		matches = min(matches, left)
 	}
-	matches *= selectivity(residual...)
+	matches *= Selectivity(residual...)
 	switch n.Kind {
 	case plan.InnerJoin:
 		return matches
@@ -146,17 +150,17 @@ func (s *estimator) tableRows(n *Node, e plan.Expr) float64 {
 	return s.rows(n)
 }
 
-// selectivity guesses the fraction of rows that satisfy all conditions.
-func selectivity(conditions ...plan.Expr) float64 {
+// Selectivity guesses the fraction of rows that satisfy all conditions.
+func Selectivity(conditions ...plan.Expr) float64 {
 	all := 1.0
 	for _, e := range conditions {
 		switch e.Operation() {
 		case plan.OpAnd:
-			all *= selectivity(e.Args...)
+			all *= Selectivity(e.Args...)
 		case plan.OpOr:
-			all *= math.Min(1, selectivity(e.Args[0])+selectivity(e.Args[1]))
+			all *= math.Min(1, Selectivity(e.Args[0])+Selectivity(e.Args[1]))
 		case plan.OpNot:
-			all *= math.Max(0.1, 1-selectivity(e.Args[0]))
+			all *= math.Max(0.1, 1-Selectivity(e.Args[0]))
 		case plan.OpEq, plan.OpIsNull, "like":
 			all *= 0.1
 		case plan.OpNe:

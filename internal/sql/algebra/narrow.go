@@ -90,6 +90,8 @@ func (w narrower) limitScan(n *Node, d Demand) *Node {
 	case n.Op == FilterOp && n.Inputs[0].Op == ScanOp:
 		d.Conditions = n.Exprs
 		in = w.limitScan(n.Inputs[0], d)
+	case n.Op == JoinOp && n.Kind == plan.LeftJoin:
+		return w.limitLeftInput(n, d)
 	default:
 		return n
 	}
@@ -97,6 +99,21 @@ func (w narrower) limitScan(n *Node, d Demand) *Node {
 		return n
 	}
 	return n.with(in)
+}
+
+// limitLeftInput narrows the left input of a left join to its first rows, each of which yields at least
+// one result. It keeps their ties, among which the columns of the right input may decide.
+func (w narrower) limitLeftInput(join *Node, d Demand) *Node {
+	left := join.Inputs[0]
+	if i := slices.IndexFunc(d.Order, func(o plan.Order) bool { return !left.Has(o.Column) }); i >= 0 {
+		d.Order = d.Order[:i]
+	}
+	d.Ties = true
+	narrowed := w.limitScan(left, d)
+	if narrowed == left {
+		return join
+	}
+	return join.with(narrowed, join.Inputs[1])
 }
 
 // ScanConditions returns the conditions by which a plan filters a scan, in terms of the table's Schema. It

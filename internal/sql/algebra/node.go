@@ -107,6 +107,8 @@ type Table struct {
 	JSONCollations map[string]string
 	// Rows estimates the number of rows. It is 0 if that is unknown; see also Options.Rows.
 	Rows float64
+	// WholeRows is the Rows of the table from which Narrow has made this one. It may be 0.
+	WholeRows float64 `json:",omitzero"`
 	// Shareable is set if ID also identifies the rows of the table in other statements; see Arrangement.
 	Shareable bool
 	// RejectsRecords is set if a statement loses each record that has a bad value in any column or

@@ -27,6 +27,7 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/sqlstate"
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/operators"
@@ -172,8 +173,9 @@ type node struct {
 	to    []edge
 	open  int // inputs that have not ended
 
-	join    *twoPhase    // nil unless the operator is one
-	filters []*keyFilter // on the output
+	join    *twoPhase                // nil unless the operator is one
+	filters []*keyFilter             // on the output
+	among   map[string][]types.Value // for a Searchable source
 	all     operator.Selection
 	started bool  // it has taken a batch
 	visited bool  // by Run

@@ -89,9 +89,16 @@ func (f *keyFilter) apply(b *batch.Batch, rows []int32) *batch.Batch {
 	return batch.Select(b, sel[:n])
 }
 
-// install moves the filter from a column of n towards the source of its values. It stops before rows
-// that another consumer needs, and at an operator that has already taken some.
+// install moves the filter from a column of n towards the source of its values.
 func (f *keyFilter) install(n *node, column string) {
+	n, column = n.trace(column)
+	f.column = n.Out.Columns.FieldIndices(column)[0]
+	n.filters = append(n.filters, f)
+}
+
+// trace follows a column towards the source of its values. It stops before rows that another
+// consumer needs, and at an operator that has already taken some.
+func (n *node) trace(column string) (*node, string) {
 	for !n.started {
 		input, name := n.origin(column)
 		if name == "" || len(n.from[input].to) > 1 {
@@ -99,8 +106,7 @@ func (f *keyFilter) install(n *node, column string) {
 		}
 		n, column = n.from[input], name
 	}
-	f.column = n.Out.Columns.FieldIndices(column)[0]
-	n.filters = append(n.filters, f)
+	return n, column
 }
 
 // origin returns the input column that an output column copies. Dropping the input rows with some value
@@ -121,9 +127,24 @@ func (n *node) origin(column string) (input int, name string) {
 			if e.Name == column && e.Op == plan.OpCol {
 				return 0, e.Column
 			}
+			if e.Name == column && n.castsInteger(e) {
+				return 0, e.Args[0].Column
+			}
 		}
 	}
 	return 0, ""
+}
+
+// castsInteger reports whether a projection converts an integer column to another width, and cannot
+// fail. A correlated subquery does so to compare an integer with a bigint.
+func (n *node) castsInteger(e plan.Expr) bool {
+	if e.Op != plan.OpCast || e.Args[0].Op != plan.OpCol {
+		return false
+	}
+	isSigned := func(t arrow.DataType) bool { return t != nil && arrow.IsSignedInteger(t.ID()) }
+	from, err := n.In[0].Field(e.Args[0].Column)
+	to := types.Named(e.Type)
+	return err == nil && isSigned(from.Type) && isSigned(to) && (e.Try || to.ID() == arrow.INT64)
 }
 
 // pads reports whether a join replaces missing rows of an input with nulls.

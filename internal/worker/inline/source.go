@@ -57,6 +57,11 @@ func (f *Flow) describe(n *plan.Node) (*arrow.Schema, error) {
 func (f *Flow) Run(ctx context.Context) error {
 	f.ctx = ctx
 	for _, n := range f.nodes {
+		if n.join != nil {
+			n.join.passes = n.keyPasses()
+		}
+	}
+	for _, n := range f.nodes {
 		if len(n.to) > 0 {
 			continue
 		}
@@ -152,7 +157,11 @@ func (n *node) read(split connectors.Split, upcoming []connectors.Split) (err er
 	if req.Predicate, err = n.predicate(); err != nil {
 		return err
 	}
-	reader, err := n.Spec.Impl.(connectors.Source).Open(n.flow.ctx, req)
+	source := n.Spec.Impl.(connectors.Source)
+	if n.among != nil {
+		source = n.Spec.Impl.(Searchable).Among(n.among)
+	}
+	reader, err := source.Open(n.flow.ctx, req)
 	if err != nil {
 		return failed(fmt.Errorf("open %s: %w", split.ID, err))
 	}

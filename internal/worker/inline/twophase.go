@@ -14,6 +14,7 @@ type twoPhase struct {
 	build   int
 	built   bool
 	filters []*keyFilter
+	passes  []*keyPass
 	waiting []*batch.Batch
 	bytes   int64 // of waiting
 }
@@ -33,6 +34,7 @@ func (p *twoPhase) holds(n *node, input int, b *batch.Batch) bool {
 		p.filters = slices.DeleteFunc(p.filters, func(f *keyFilter) bool {
 			return !f.add(b.Cols[in.Columns.FieldIndices(in.Key[f.key])[0]], b.Sel)
 		})
+		p.passes = slices.DeleteFunc(p.passes, func(k *keyPass) bool { return !k.add(b.Cols[k.from], n.all.Of(b)) })
 	}
 	if input == p.build || p.built {
 		return false
@@ -51,7 +53,10 @@ func (p *twoPhase) endBuild(n *node) error {
 			f.install(from, n.In[probe].Key[f.key])
 		}
 	}
-	p.built, p.filters = true, nil
+	for _, k := range p.passes {
+		k.deliver()
+	}
+	p.built, p.filters, p.passes = true, nil, nil
 	for i, b := range p.waiting {
 		p.waiting[i] = nil
 		if err := n.take(probe, b); err != nil {
