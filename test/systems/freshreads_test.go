@@ -132,9 +132,10 @@ type freshTrial struct {
 	reads atomic.Int64
 }
 
-func newFreshTrial(t testing.TB, input freshInput, mode string) *freshTrial {
+func newFreshTrial(t testing.TB, input freshInput, mode string, statements ...string) *freshTrial {
 	script := "create table writes " + input.declaration + `;
-		create materialized view counts as select client, count(*) n from writes group by client;`
+		create materialized view counts as select client, count(*) n from writes group by client;` +
+		strings.Join(statements, ";")
 	c := &freshTrial{input: input, net: fault.NewNetwork(fault.Model{})}
 	c.editTrial = &editTrial{capturedTrial: &capturedTrial{r: rand.New(rand.NewPCG(*runtest.FirstSeed, 0)), mode: mode}}
 	c.Cluster = runtest.NewCluster(t,

@@ -44,9 +44,6 @@ func (p *Prepared) With(values []*string) (session.Statement, error) {
 	return st, nil
 }
 
-// maxKeptPlans bounds the memory of the plans of a session. Further statements are planned for each run.
-const maxKeptPlans = 256
-
 // Prepare checks a statement, and keeps it under a name. Only the empty name may be in use already.
 func (s *Session) Prepare(ctx context.Context, name string, st session.Statement,
 	declared []arrow.DataType) (*Prepared, error) {
@@ -64,12 +61,7 @@ func (s *Session) Prepare(ctx context.Context, name string, st session.Statement
 	if err := s.reserve(st, p.size()+int64(len(name))); err != nil {
 		return nil, err
 	}
-	if s.plans < maxKeptPlans {
-		p.Plan = session.NewKeptPlan(st.Tree)
-	}
-	if p.Plan != nil {
-		s.plans++
-	}
+	p.Plan = new(session.KeptPlan)
 	s.prepared[name] = p
 	return p, nil
 }
@@ -126,9 +118,6 @@ func (s *Session) statement(at session.Statement, name string) (*Prepared, error
 func (s *Session) CloseStatement(name string) {
 	if p := s.prepared[name]; p != nil {
 		s.held -= p.size() + int64(len(name))
-		if p.Plan != nil {
-			s.plans--
-		}
 		delete(s.prepared, name)
 	}
 }

@@ -41,7 +41,6 @@ type Session struct {
 	tx       *transaction // nil outside a transaction
 	spilled  int64        // bytes of the portals on disk
 	opened   int          // portals so far
-	plans    int          // prepared statements that keep their plan
 	prepared map[string]*Prepared
 	portals  map[string]*Portal
 }

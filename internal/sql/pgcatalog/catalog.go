@@ -91,6 +91,7 @@ type Catalog struct {
 	Settings       settings.Values
 	Statement      string                 // its text
 	Kept           func() []KeptStatement // may be nil
+	Activities     func() []Activity      // nil: there is only this session
 	// Names reports whether the statement has a table of that name in any FROM.
 	Names func(table string) bool
 	// List returns the relations of the user. Once it has succeeded, it is not called again.

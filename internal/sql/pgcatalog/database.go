@@ -56,13 +56,6 @@ func (c *Catalog) users() []row {
 		"usebypassrls": false, "passwd": "********"}}
 }
 
-// activity lists pg_stat_activity, which has only the session itself.
-func (c *Catalog) activity() []row {
-	return []row{{"datid": databaseOID, "datname": c.Database, "pid": c.ProcessID, "usesysid": userOID,
-		"usename": c.User, "application_name": c.Settings.Value("application_name"), "state": "active",
-		"backend_type": "client backend", "query": c.Statement}}
-}
-
 func (c *Catalog) settings() (rows []row) {
 	described := map[string]row{}
 	for _, s := range builtInSettings() {

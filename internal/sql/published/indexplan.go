@@ -36,7 +36,7 @@ type indexRange struct {
 }
 
 // chooseIndex returns the scan that should read the fewest rows, or nil if no index would save any.
-func chooseIndex(v *view.Materialized, d algebra.Demand) (best *indexScan) {
+func chooseIndex(v *view.Materialized, d algebra.Demand, passed passedKeys) (best *indexScan) {
 	if !d.UsesIndexes {
 		return nil
 	}
@@ -45,7 +45,7 @@ func chooseIndex(v *view.Materialized, d algebra.Demand) (best *indexScan) {
 		if !index.Ready {
 			continue
 		}
-		s := planScan(v, index, d)
+		s := planScan(v, index, d, passed)
 		if r := s.rank(); r.compare(bestRank) > 0 {
 			best, bestRank = s, r
 		}
@@ -53,9 +53,18 @@ func chooseIndex(v *view.Materialized, d algebra.Demand) (best *indexScan) {
 	return best
 }
 
-func planScan(v *view.Materialized, index *view.Index, d algebra.Demand) *indexScan {
+func planScan(v *view.Materialized, index *view.Index, d algebra.Demand, passed passedKeys) *indexScan {
 	p := rangePlanner{indexScan: &indexScan{view: v, index: index, demand: d}}
 	p.constraint = constraintOf(plan.Expr{Op: plan.OpAnd, Args: d.Conditions}, index)
+	for i, f := range index.Fields {
+		if values, ok := passed[f.Name]; ok {
+			var spans []span
+			for _, v := range values {
+				spans = append(spans, singleSpan(indexColumn{index, i}.key(v)))
+			}
+			p.constraint.args = append(p.constraint.args, &constraint{column: i, spans: union(spans)})
+		}
+	}
 	p.expand(nil)
 	return p.indexScan
 }
@@ -170,7 +179,11 @@ func (s *indexScan) estimateRows(all int64) (rows int64) {
 		for range k.equalities {
 			part /= 100
 		}
-		rows += 1 + part>>(2*k.bounds)
+		part >>= 2 * k.bounds
+		if r.stopsEarly() {
+			part = min(part, int64(s.demand.Limit))
+		}
+		rows += 1 + part
 	}
 	return min(rows, all)
 }

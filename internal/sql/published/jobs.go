@@ -13,26 +13,18 @@ package published
 import (
 	"context"
 	"errors"
-	"io"
-	"iter"
 	"slices"
 	"time"
 
-	"github.com/apache/arrow-go/v18/arrow"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/checkpoint"
-	"github.com/sabot-stream/sabot/connectors"
-	"github.com/sabot-stream/sabot/internal/operators/operator"
-	"github.com/sabot-stream/sabot/internal/sql/algebra"
-	"github.com/sabot-stream/sabot/internal/worker/inline"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/view"
 )
 
-// Jobs gives one statement one commit of each job: the newest at the time that it first asks for
-// the job.
+// Jobs gives one statement one commit of each job: the result of view.Cache.Recent when it first
+// asks for the job.
 type Jobs struct {
 	Bucket objstore.Bucket // nil: there are no jobs
 	Only   string          // hides all other jobs; may be empty
@@ -115,7 +107,7 @@ func (j *Jobs) open(ctx context.Context, job string) (*view.View, error) {
 			return v, nil
 		}
 	}
-	v, err := j.Cache.Newest(ctx, job)
+	v, err := j.Cache.Recent(ctx, job)
 	if err != nil && !errors.Is(err, objstore.ErrNotFound) {
 		return nil, err
 	}
@@ -178,136 +170,13 @@ func (j *Jobs) InUse() bool {
 // Reset forgets the commits. Later calls see newer commits.
 func (j *Jobs) Reset() { j.opened, j.fixed = nil, nil }
 
-// Table returns a view as a table. A scan under conditions on the view's key becomes a lookup. Any other
-// scan reads an index if that saves rows.
-func Table(v *view.Materialized) *algebra.Table {
-	t := source{view: v}.table(v.Rows)
-	t.Narrow = func(d algebra.Demand) *algebra.Table {
-		switch s := sourceFor(v, d); {
-		case s.keys != nil:
-			return s.table(min(v.Rows, int64(s.keys[0].Len())))
-		case s.scan != nil:
-			narrowed := s.table(s.scan.estimateRows(v.Rows))
-			narrowed.Narrow = t.Narrow // a limit may follow
-			return narrowed
+// Renew is like Reset after a job has deleted a commit. The cache may not know its successor yet.
+func (j *Jobs) Renew(ctx context.Context) error {
+	defer j.Reset()
+	for job := range j.opened {
+		if _, err := j.Cache.Newest(ctx, job); err != nil && !errors.Is(err, objstore.ErrNotFound) {
+			return err
 		}
-		return t
 	}
-	return t
-}
-
-// sourceFor returns a source that meets a demand.
-func sourceFor(v *view.Materialized, d algebra.Demand) source {
-	if keys := keysOf(d.Conditions, v.Key); keys != nil {
-		return source{view: v, keys: keys}
-	}
-	return source{view: v, scan: chooseIndex(v, d)}
-}
-
-// DescribeIndexScan says which part of an index a source of a query reads, or returns "" if it reads none.
-func DescribeIndexScan(impl any) string {
-	if s, ok := impl.(source); ok && s.scan != nil {
-		return s.scan.String()
-	}
-	return ""
-}
-
-// PastTable returns an earlier version of a view as a table. Its scans charge the later changes to
-// memory, which may be nil.
-func PastTable(v *view.Materialized, past *view.Past, memory *inline.Budget) *algebra.Table {
-	return source{view: v, past: past, memory: memory}.table(v.Rows)
-}
-
-// source reads a view in a query that runs once. It has no positions.
-type source struct {
-	view *view.Materialized
-	keys []arrow.Array // nil: no lookup
-	scan *indexScan    // nil: no index is read
-
-	past   *view.Past // replaces the current rows; may be nil
-	memory *inline.Budget
-}
-
-func (s source) table(rows int64) *algebra.Table {
-	return &algebra.Table{
-		Name:           s.view.Name,
-		Schema:         s.view.Schema,
-		TypeModifiers:  s.view.TypeModifiers,
-		JSONCollations: s.view.JSONCollations,
-		Rows:           float64(max(1, rows)),
-		Source:         algebra.ReadFrom(s),
-	}
-}
-
-// Capabilities implements connectors.Source.
-func (source) Capabilities() connectors.SourceCapabilities {
-	return connectors.SourceCapabilities{Prunes: true}
-}
-
-// Describe implements connectors.Source.
-func (s source) Describe(context.Context, connectors.DescribeRequest) (*arrow.Schema, []connectors.Split, error) {
-	return s.view.Schema, []connectors.Split{{ID: connectors.SplitID(s.view.Name), Bounded: true}}, nil
-}
-
-// Open implements connectors.Source.
-func (s source) Open(ctx context.Context, req connectors.OpenRequest) (connectors.Reader, error) {
-	columns := operator.RowType{Columns: req.Schema}.Names()
-	batches := s.read(ctx, columns)
-	r := &reader{schema: req.Schema, memory: s.memory}
-	if s.past != nil {
-		batches = s.past.Scan(ctx, r.hold, columns...)
-	}
-	r.next, r.stop = iter.Pull2(batches)
-	return r, nil
-}
-
-// read returns the current rows.
-func (s source) read(ctx context.Context, columns []string) iter.Seq2[arrow.RecordBatch, error] {
-	switch {
-	case s.keys != nil:
-		return s.view.Lookup(ctx, s.keys, columns...)
-	case s.scan != nil:
-		return s.scan.read(ctx, columns)
-	}
-	return func(yield func(arrow.RecordBatch, error) bool) {
-		if err := admit(ctx, s.view.Rows); err != nil {
-			yield(nil, err)
-			return
-		}
-		s.view.Scan(ctx, columns...)(yield)
-	}
-}
-
-type reader struct {
-	schema *arrow.Schema // may lack fields of structs
-	next   func() (arrow.RecordBatch, error, bool)
-	stop   func()
-	memory *inline.Budget // may be nil
-	held   int64
-	rows   int64 // so far
-}
-
-func (r *reader) hold(bytes int64) error { return r.memory.Resize(&r.held, bytes) }
-
-func (r *reader) Read(ctx context.Context) (connectors.Chunk, error) {
-	rows, err, more := r.next()
-	if !more {
-		return connectors.Chunk{}, io.EOF
-	}
-	if err == nil {
-		err = ctx.Err()
-	}
-	if err == nil { // the size of a lookup or an index scan is not known in advance
-		r.rows += rows.NumRows()
-		err = admit(ctx, r.rows)
-	}
-	if err == nil {
-		rows, err = batch.ProjectByName(rows, r.schema)
-	}
-	return connectors.Chunk{Rows: rows}, err
-}
-
-func (r *reader) Close() error {
-	r.stop()
-	return r.hold(0)
+	return nil
 }

@@ -18,11 +18,12 @@ const (
 )
 
 // keysOf returns a superset of the keys of the rows that satisfy the conditions, as one column for
-// each field of the key. It returns nil if the conditions do not limit every field to a few
-// constants.
-func keysOf(conditions []plan.Expr, key []arrow.Field) []arrow.Array {
+// each field of the key. It returns nil unless the conditions and the passed keys limit every field
+// to a few constants.
+func keysOf(conditions []plan.Expr, passed passedKeys, key []arrow.Field) []arrow.Array {
 	all, rows := make([][]arrow.Array, len(key)), 1
 	for i, f := range key {
+		all[i] = passed[f.Name]
 		for _, e := range conditions {
 			if values := valuesOf(e, f); values != nil && (all[i] == nil || len(values) < len(all[i])) {
 				all[i] = values

@@ -7,9 +7,7 @@ import (
 	"slices"
 
 	"github.com/apache/arrow-go/v18/arrow"
-	"github.com/apache/arrow-go/v18/arrow/array"
 
-	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/expr/kernel"
@@ -27,6 +25,7 @@ type Lookup struct {
 	key            []arrow.Field
 	modifiers      map[string]int32
 	jsonCollations map[string]string
+	rows           int64 // of the view, when the plan was made
 
 	view      *view.Materialized
 	selection Selection
@@ -40,26 +39,38 @@ type Selection struct {
 	Conditions  []plan.Expr
 	Limit       kernel.Limit // for their evaluation
 	UsesIndexes bool         // as in algebra.Demand
+	Advise      Advisor      // may be nil
 }
 
 // NewLookup returns a lookup in views that have the columns and the key of v.
 func NewLookup(v *view.Materialized) *Lookup {
-	return &Lookup{schema: v.Schema, key: v.Key, modifiers: v.TypeModifiers, jsonCollations: v.JSONCollations}
+	return &Lookup{schema: v.Schema, key: v.Key, modifiers: v.TypeModifiers, jsonCollations: v.JSONCollations,
+		rows: v.Rows}
 }
 
-// Table returns the lookup as a table.
-func (l *Lookup) Table(name string) *algebra.Table {
+// Table returns the lookup as a table, whose estimates are those for the current selection.
+func (l *Lookup) Table(oid uint32) *algebra.Table {
 	var narrow func(algebra.Demand) *algebra.Table
 	narrow = func(d algebra.Demand) *algebra.Table {
-		source := func(name string) []plan.Spec { return algebra.ReadFrom(&lookupSource{l, d})(name) }
-		return &algebra.Table{Name: name, Schema: l.schema, Rows: 1, Source: source, Narrow: narrow,
-			TypeModifiers: l.modifiers, JSONCollations: l.jsonCollations}
+		s := lookupSource{Lookup: l, demand: d}
+		current := s.current()
+		t := current.table(current.estimateRows())
+		t.Rows = max(1, t.Rows*algebra.Selectivity(l.selection.Conditions...))
+		t.OID = oid
+		t.Source = algebra.ReadFrom(s)
+		t.Narrow = narrow
+		return t
 	}
 	return narrow(algebra.Demand{})
 }
 
-// Fits reports whether a view has the columns and the key for which the lookup was made.
+// Fits reports whether a view has the columns and the key for which the lookup was made, and a
+// size that suggests the same order of joins.
 func (l *Lookup) Fits(v *view.Materialized) bool {
+	const factor, slack = 4, 1000
+	if max(l.rows, v.Rows) > factor*min(l.rows, v.Rows)+slack {
+		return false
+	}
 	return l.schema.Equal(v.Schema) && slices.EqualFunc(l.key, v.Key, arrow.Field.Equal) &&
 		maps.Equal(l.modifiers, v.TypeModifiers) && maps.Equal(l.jsonCollations, v.JSONCollations)
 }
@@ -76,61 +87,56 @@ func (l *Lookup) Failed() bool { return l.failed }
 type lookupSource struct {
 	*Lookup
 	demand algebra.Demand
+	passed passedKeys
+}
+
+// current returns the source of this run, which may also have rows outside the selection.
+func (s lookupSource) current() source {
+	if s.selection.Key != nil {
+		return source{view: s.view, keys: s.selection.Key}
+	}
+	d := s.demand
+	d.Conditions, d.UsesIndexes = slices.Concat(s.selection.Conditions, d.Conditions), s.selection.UsesIndexes
+	return source{view: s.view, demand: d, passed: s.passed, advise: s.selection.Advise}.planned()
+}
+
+// Among implements inline.Searchable.
+func (s lookupSource) Among(values map[string][]types.Value) connectors.Source {
+	if s.selection.UsesIndexes {
+		s.passed = pass(s.view, values)
+	}
+	return s
 }
 
 // Capabilities implements connectors.Source.
-func (*lookupSource) Capabilities() connectors.SourceCapabilities { return source{}.Capabilities() }
+func (lookupSource) Capabilities() connectors.SourceCapabilities { return source{}.Capabilities() }
 
 // Describe implements connectors.Source.
-func (s *lookupSource) Describe(ctx context.Context,
+func (s lookupSource) Describe(ctx context.Context,
 	req connectors.DescribeRequest) (*arrow.Schema, []connectors.Split, error) {
 	return source{view: s.view}.Describe(ctx, req)
 }
 
 // Open implements connectors.Source.
-func (s *lookupSource) Open(ctx context.Context, req connectors.OpenRequest) (connectors.Reader, error) {
-	if s.selection.Key != nil {
-		return source{view: s.view, keys: s.selection.Key}.Open(ctx, req)
+func (s lookupSource) Open(ctx context.Context, req connectors.OpenRequest) (connectors.Reader, error) {
+	if s.selection.Conditions == nil {
+		return s.current().Open(ctx, req)
 	}
-	d := s.demand
-	d.Conditions, d.UsesIndexes = slices.Concat(s.selection.Conditions, d.Conditions), s.selection.UsesIndexes
 	columns := append(operator.RowType{Columns: req.Schema}.Names(), algebra.ColumnsOf(s.selection.Conditions...)...)
 	slices.Sort(columns)
 	r := &reader{schema: req.Schema}
-	r.next, r.stop = iter.Pull2(s.selected(sourceFor(s.view, d).read(ctx, slices.Compact(columns))))
-	return r, nil
-}
-
-// selected removes the rows that do not satisfy the conditions, which are not part of the plan.
-func (l *Lookup) selected(batches iter.Seq2[arrow.RecordBatch, error]) iter.Seq2[arrow.RecordBatch, error] {
-	filter := &rowFilter{conditions: l.selection.Conditions, limit: l.selection.Limit}
-	return func(yield func(arrow.RecordBatch, error) bool) {
-		for rows, err := range batches {
-			var passing []int32
-			if err == nil {
-				passing, err = filter.passing(rows)
-				l.failed = err != nil
-			}
-			if err != nil {
-				yield(nil, err)
-				return
-			}
-			if len(passing) > 0 && !yield(take(rows, passing), nil) {
-				return
-			}
+	r.next, r.stop = iter.Pull2(s.current().read(ctx, slices.Compact(columns)))
+	// The conditions of the selection are not part of the plan.
+	filter := &rowFilter{conditions: s.selection.Conditions, limit: s.selection.Limit}
+	r.filter = func(rows arrow.RecordBatch) ([]int32, error) {
+		passing, err := filter.passing(rows)
+		s.failed = err != nil
+		if passing == nil { // In a chunk, nil selects all rows.
+			passing = []int32{}
 		}
+		return passing, err
 	}
-}
-
-func take(rows arrow.RecordBatch, sel []int32) arrow.RecordBatch {
-	if len(sel) == int(rows.NumRows()) {
-		return rows
-	}
-	columns := make([]arrow.Array, rows.NumCols())
-	for i, column := range rows.Columns() {
-		columns[i] = batch.Take(column, sel)
-	}
-	return array.NewRecordBatch(rows.Schema(), columns, int64(len(sel)))
+	return r, nil
 }
 
 // ExactKey converts a parameter for each field of a key. The rows of the resulting key are exactly

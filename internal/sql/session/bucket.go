@@ -3,6 +3,7 @@ package session
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -11,6 +12,7 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/sqlstate"
+	"github.com/sabot-stream/sabot/internal/expr/strfunc"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/internal/parser"
 	"github.com/sabot-stream/sabot/internal/plan/namespace"
@@ -51,7 +53,7 @@ func (s *snapshot) entryOf(found jobRelation) (entry binder.Entry, err error) {
 	case namespace.Table:
 		entry.Table, err = s.tableOfMirror(s.ctx, found)
 	default:
-		entry.Table, err = s.tableOfView(s.ctx, found.job, found.view)
+		entry.Table, err = s.tableOfView(s.ctx, found)
 	}
 	if entry.Table == nil || err != nil {
 		return entry, err
@@ -66,7 +68,8 @@ func (s *snapshot) entryOf(found jobRelation) (entry binder.Entry, err error) {
 }
 
 // tableOfView returns the rows of a job's materialized view.
-func (x *execution) tableOfView(ctx context.Context, job string, v *view.Materialized) (*algebra.Table, error) {
+func (x *execution) tableOfView(ctx context.Context, found jobRelation) (*algebra.Table, error) {
+	job, v := found.job, found.view
 	if err := x.checkHasServed(job, v); err != nil {
 		return nil, err
 	}
@@ -74,7 +77,27 @@ func (x *execution) tableOfView(ctx context.Context, job string, v *view.Materia
 	if x.subscription != nil {
 		return x.subscription.table(job, v)
 	}
-	return published.Table(v), x.checkOnce(job, v.Name)
+	return published.Table(v, x.advisorFor(found)), x.checkOnce(job, v.Name)
+}
+
+// maxAdvice limits the indexes that one session is advised to create.
+const maxAdvice = 100
+
+// advisorFor warns of the missing indexes of a view, once for each index and session.
+func (x *execution) advisorFor(found jobRelation) published.Advisor {
+	return func(columns string) {
+		schema, name := strfunc.QuoteIdentifier(found.named.Schema), strfunc.QuoteIdentifier(found.named.Name)
+		remedy := fmt.Sprintf("run CREATE INDEX ON %s.%s (%s)", schema, name, columns)
+		if found.named.Statement == nil {
+			remedy = fmt.Sprintf("add this to its job: CREATE INDEX ON %s (%s)", name, columns)
+		}
+		advice := fmt.Sprintf("this query scans all of view %s.%s. To read only the rows that it needs, %s", schema, name,
+			remedy)
+		if len(x.advice) < maxAdvice && !slices.Contains(x.advice, advice) {
+			x.advice = append(x.advice, advice)
+			x.warn(advice)
+		}
+	}
 }
 
 // checkHasServed refuses to read a view that has failed without rows.

@@ -82,10 +82,19 @@ func (s *Session) CommitEdits(ctx context.Context, commit Statement) (err error)
 	defer x.finish(&err)
 	job, err := x.newestJob(ctx, e.job)
 	if err == nil {
-		_, err = x.submit(ctx, job, e)
+		_, err = x.publish(ctx, job, e)
 	}
 	x.sendWarnings()
 	return err
+}
+
+// publish is like submit, and then waits until every server shows the edit.
+func (x *execution) publish(ctx context.Context, job storedJob, e *jobEdit) (clientview.Change, error) {
+	change, err := x.submit(ctx, job, e)
+	if err == nil { // It is too late for a cancellation, and the wait is short.
+		err = x.db.cache.Settle(context.WithoutCancel(ctx), e.job)
+	}
+	return change, err
 }
 
 // storedJob is a commit of a job, with its decoded plan.
@@ -167,7 +176,7 @@ func (x *execution) editJob(ctx context.Context) (tag string, isEdit bool, err e
 	}
 	var change clientview.Change
 	if x.deferred == nil {
-		change, err = x.submit(ctx, job, e)
+		change, err = x.publish(ctx, job, e)
 	} else if change, _, err = x.try(ctx, job, e); err == nil {
 		e.draft, e.basis = change, job.plan
 		x.deferred.pending = e

@@ -24,6 +24,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/sql/frontend"
 	"github.com/sabot-stream/sabot/internal/sql/pgcatalog"
 	"github.com/sabot-stream/sabot/internal/sql/published"
+	"github.com/sabot-stream/sabot/internal/storage/diskcache"
 	"github.com/sabot-stream/sabot/internal/worker/inline"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/view"
@@ -35,13 +36,15 @@ type Options struct {
 	// Memory limits the bytes that one statement, or one materialized view, holds in operators and
 	// results. The process may need twice as much, because of garbage. 0 means no limit.
 	Memory int64
-	// Shared limits the bytes that all sessions use to read the bucket. Half of it bounds the cache of lookups.
+	// Shared limits the bytes that all sessions use to read the bucket. Half of it bounds the cache.
 	// The rest is for scans of large views, which wait for their turn. 0 means no such limit.
 	Shared int64
 
 	// Bucket makes each of its jobs a database, and a schema with the job's views. It may be
-	// nil. Lookups in these views share a cache of half of Memory, or of 256 MiB if that is 0.
+	// nil. Reads of these views share a cache of half of Memory, or of 256 MiB if that is 0.
 	Bucket objstore.Bucket
+	// Disk extends that cache, and may be nil. The caller closes it after the DB.
+	Disk *diskcache.Cache
 	// Job hides the other jobs of the bucket. The views of this one then need no schema. It may be
 	// empty.
 	Job string
@@ -88,7 +91,7 @@ type DB struct {
 
 	functionOrigins sync.Map // functionOrigin by *binder.Function
 
-	polls     published.Polls      // has its own lock
+	watches   published.Watches
 	admission *published.Admission // may be nil
 	exported  sync.Map             // *pinned by its name
 
@@ -112,7 +115,7 @@ func Open(opt Options) *DB {
 		cacheBytes, db.admission = min(cacheBytes, opt.Shared/2), published.NewAdmission(opt.Shared/2)
 	}
 	if opt.Bucket != nil {
-		db.cache = view.NewCache(opt.Bucket, cacheBytes)
+		db.cache = view.NewTieredCache(opt.Bucket, cacheBytes, opt.Disk)
 		db.syncs = fresh.NewClient(opt.Bucket, db.cache)
 	}
 	return db
@@ -148,6 +151,8 @@ type Session struct {
 	deferred *Edits
 	// synced has the last sync of each job, whose commit a transaction may keep reading.
 	synced map[string]fresh.Result
+	plans  map[string]*lookupPlan // by lookupShape.text; nil for a query that has run only once
+	advice []string               // see advisorFor
 
 	hasDefaults bool // see adoptFirstDefaults
 	chosen      databaseChoice
@@ -172,10 +177,15 @@ type Session struct {
 	IsRemote bool
 	// Kept lists the prepared statements and cursors for the catalog. It may be nil.
 	Kept func() []KeptStatement
+	// Activities lists the sessions that this one may see, including itself. It is nil outside a server.
+	Activities func() []Activity
 	// Signal cancels the statement of the session with a ProcessID, or terminates that session. It
 	// reports whether it has done so. It is nil outside a server.
 	Signal func(process uint32, terminate bool) (bool, error)
 }
+
+// Activity is a row of pg_stat_activity.
+type Activity = pgcatalog.Activity
 
 // KeptStatement is a row of pg_prepared_statements or pg_cursors.
 type KeptStatement = pgcatalog.KeptStatement

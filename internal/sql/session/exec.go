@@ -142,7 +142,7 @@ func (x *execution) run(ctx context.Context, out Output) (tag string, err error)
 			rows, err := x.query(ctx, e.query, &effectOutput{Output: out, effectQuery: e, ctx: ctx, session: x.Session})
 			return fmt.Sprint("SELECT ", rows), err
 		}
-		rows, done, err := x.queryByKeptPlan(ctx, out)
+		rows, done, err := x.queryByKeptPlan(ctx, n, out)
 		if !done {
 			rows, err = x.query(ctx, n, out)
 		}
@@ -262,9 +262,11 @@ func (x *execution) runOnJobs(ctx context.Context, out Output) (tag string, err 
 			return "", problem(sqlstate.SerializationFailure, "a job has deleted the commit that this transaction was "+
 				"reading: run the transaction again")
 		}
-		x.jobs.Reset()
 		if held.released {
 			break
+		}
+		if err := x.jobs.Renew(ctx); err != nil {
+			return "", err
 		}
 	}
 	return "", problem(sqlstate.SerializationFailure, "a job has deleted the commit that this statement was reading: "+

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"math"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -48,6 +49,7 @@ func (x *execution) explain(ctx context.Context, e *parser.Explain, out Output) 
 	if q == nil {
 		return x.errorAt(e.Statement, sqlstate.Unsupported, "EXPLAIN takes a query, CREATE VIEW or INSERT")
 	}
+	x.unwrapPlaceholders(q)
 	catalog := x.snapshot(ctx)
 	catalog.asJob, catalog.followsTables = true, true
 	b := catalog.binderFor(env)
@@ -98,6 +100,23 @@ func (x *execution) explain(ctx context.Context, e *parser.Explain, out Output) 
 		return described.writeJSON(out)
 	}
 	return described.writeText(out)
+}
+
+// placeholder matches the subquery that postgres_fdw writes for a parameter when it asks for a cost.
+var placeholder = regexp.MustCompile(`^\(*SELECT null::[\w .]+(\([\d,]+\))?\)*$`)
+
+// unwrapPlaceholders replaces these subqueries with their constants. Otherwise a lookup would seem
+// to be a scan, and postgres_fdw would never choose it for a join.
+func (x *execution) unwrapPlaceholders(q *parser.Query) {
+	for _, outer := range parser.NodesOf[*parser.Cast](q) {
+		subquery, ok := outer.Of.(*parser.Subquery)
+		if !ok || !placeholder.MatchString(subquery.Pos().In(x.Source)) {
+			continue
+		}
+		if body, ok := subquery.Query.Body.(*parser.Select); ok && body.From == nil {
+			outer.Of = body.Items[0].Expr
+		}
+	}
 }
 
 const planColumn = "QUERY PLAN"

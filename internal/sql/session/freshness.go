@@ -48,6 +48,11 @@ func (x *execution) checkForFailure(ctx context.Context, job, name string) {
 	c := &failureCheck{job: job, views: []string{name}, done: make(chan struct{})}
 	x.failureChecks = append(x.failureChecks, c)
 	commit := x.jobs.View(job)
+	if cause, ok := x.db.cache.KnownFailure(commit); ok {
+		c.cause = cause
+		close(c.done)
+		return
+	}
 	x.background.Go(func() {
 		defer close(c.done)
 		c.cause, c.err = x.db.cache.Failure(ctx, commit)

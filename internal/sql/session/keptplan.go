@@ -1,29 +1,28 @@
 package session
 
 import (
+	"cmp"
 	"slices"
-
-	"github.com/apache/arrow-go/v18/arrow"
+	"strings"
 
 	"github.com/sabot-stream/sabot/internal/parser"
-	"github.com/sabot-stream/sabot/internal/plan"
-	"github.com/sabot-stream/sabot/internal/sql/binder"
-	"github.com/sabot-stream/sabot/internal/sql/published"
-	"github.com/sabot-stream/sabot/internal/worker/inline"
 )
 
-// KeptPlan keeps the plan of a prepared query between its runs in one session. It affects no result.
+// A session keeps the plans of the queries that it repeats. That affects no result.
 //
-// In general, a plan depends on the values of the parameters. It is kept only if the query reads one
-// view of a job, and its parameters do nothing but select rows of that view, as in WHERE id = $1.
-// The plan is then that of the remaining query, over a source with exactly these rows. Parameters may
+// In general, a plan depends on the values of the parameters. It is kept only if the query reads
+// nothing but views of jobs, and its parameters only select rows of these views, as in WHERE id = $1.
+// The plan is then that of the remaining query, over sources with exactly these rows. Parameters may
 // also be the LIMIT and the OFFSET, but other values for these need a new plan.
+//
+// Many drivers write the values into the text. In a query without parameters, the numbers and strings
+// in such comparisons therefore take their place. Both kinds are called variables here.
+
+// KeptPlan links a prepared statement to its plan. The zero value is ready to use.
 type KeptPlan struct {
-	query  *parser.Query
-	hasRun bool
-	shape  *lookupShape
-	plan   *lookupPlan // nil before the second run
-	uses   int         // the runs that it has answered
+	query *parser.Query
+	shape *lookupShape // of query; nil if it can have no kept plan
+	uses  int          // the runs that a kept plan has answered
 }
 
 // Uses returns how many runs the plan has answered. The receiver may be nil.
@@ -34,105 +33,175 @@ func (p *KeptPlan) Uses() int {
 	return p.uses
 }
 
-// maxKeptText bounds the text of a query in bytes, and with it the memory of its plan.
-const maxKeptText = 4096
+// These bound the memory of the plans of a session.
+const (
+	maxKeptPlans = 128
+	maxKeptText  = 4096 // in bytes
+	maxKeptViews = 8
+)
 
-// NewKeptPlan returns an empty plan for a statement, or nil if it could never be kept.
-func NewKeptPlan(tree parser.Statement) *KeptPlan {
-	q, ok := tree.(*parser.Query)
-	if !ok || q.End-q.Start > maxKeptText {
-		return nil
-	}
-	shape := shapeOfLookup(q)
-	if shape == nil {
-		return nil
-	}
-	return &KeptPlan{query: q, shape: shape}
-}
-
-// lookupShape is a query over one table, split into its comparisons with parameters and the rest.
+// lookupShape is a query, split into its comparisons with variables and the rest. Queries with the
+// same text differ only in the values of their variables.
 type lookupShape struct {
-	table *parser.TableRef
-	rest  *parser.Query
-	page  []int // the indices of the parameters in LIMIT and OFFSET
-	last  int   // the highest index of any parameter
-
-	// selection has the comparisons as its WHERE clause, which may be nil. It is nil itself if they follow a
-	// condition that may fail, which would then miss rows.
-	selection *parser.Query
-	// If all comparisons have the form name = $1, names selects these names. Otherwise it is nil.
-	names      *parser.Query
-	parameters []int // the index of the parameter for each of them
+	text        string
+	tables      []*parser.TableRef
+	comparisons []comparison
+	rest        map[*parser.Select]parser.Expr // what remains of each WHERE clause; may be nil
+	page        []int                          // the indices of the parameters in LIMIT and OFFSET
+	last        int                            // the highest index of any parameter, or -1
 }
 
-// shapeOfLookup returns nil unless a query names one relation, and has parameters only in comparisons
-// that all its rows must satisfy, and as its LIMIT or OFFSET.
-func shapeOfLookup(q *parser.Query) *lookupShape {
-	body, ok := q.Body.(*parser.Select)
-	if !ok || q.With != nil || len(body.From) != 1 {
+// comparison is a conjunct of a WHERE clause that has variables.
+type comparison struct {
+	parser.Expr
+	in *parser.Select
+	// followsFailure is set if an earlier conjunct may fail. It would miss the rows that the comparison removes.
+	followsFailure bool
+}
+
+// shapeOfLookup returns nil unless a query reads only named relations, and has parameters only in
+// comparisons that are conjuncts of a WHERE clause, and as its LIMIT or OFFSET.
+func shapeOfLookup(source string, q *parser.Query) *lookupShape {
+	if q.End-q.Start > maxKeptText {
 		return nil
 	}
-	table, ok := body.From[0].(*parser.TableRef)
-	if !ok || table.AsOf != nil {
+	shape := &lookupShape{last: -1, rest: map[*parser.Select]parser.Expr{}}
+	var selects []*parser.Select
+	parameters, readsOtherInput := 0, false
+	_ = parser.Walk(q, func(node parser.Statement, _ int) error { // the visitor never fails
+		switch n := node.(type) {
+		case *parser.Query:
+			readsOtherInput = readsOtherInput || n.With != nil
+		case *parser.FileRef:
+			readsOtherInput = true
+		case *parser.TableRef:
+			readsOtherInput = readsOtherInput || n.AsOf != nil
+			shape.tables = append(shape.tables, n)
+		case *parser.Select:
+			selects = append(selects, n)
+		case *parser.Parameter:
+			readsOtherInput = readsOtherInput || n.Number < 1
+			shape.last = max(shape.last, n.Number-1)
+			parameters++
+		}
+		return nil
+	})
+	if readsOtherInput || len(shape.tables) == 0 || len(shape.tables) > maxKeptViews {
 		return nil
 	}
-
-	shape, rest := &lookupShape{table: table, rest: new(*q), last: -1}, *body
-	shape.rest.Body, rest.Where = &rest, nil
-	var compared []parser.Expr
-	mayFail, followsFailure := false, false
-	for _, condition := range conjunctsOf(body.Where) {
-		if isComparison(condition) && len(parametersOf(condition)) > 0 {
-			compared, followsFailure = append(compared, condition), mayFail
-			continue
-		}
-		rest.Where, mayFail = conjunction(rest.Where, condition), mayFail || !isComparison(condition)
+	var variables []parser.Expr
+	for _, s := range selects {
+		variables = append(variables, shape.split(s)...)
 	}
-	if !followsFailure {
-		selection := &parser.Select{Span: body.Span, From: body.From}
-		for _, condition := range compared {
-			selection.Where = conjunction(selection.Where, condition)
-		}
-		shape.selection = &parser.Query{Span: q.Span, Body: selection}
-	}
-	shape.noteEqualities(compared, body)
-
 	for _, count := range []parser.Expr{q.Limit, q.Offset} {
 		if p, ok := count.(*parser.Parameter); ok {
 			shape.page = append(shape.page, p.Number-1)
 		}
 	}
-	if len(parametersOf(shape.rest)) > len(shape.page) || readsOtherInput(shape.rest, table) {
+	if parameters > len(variables)+len(shape.page) {
 		return nil
 	}
-	all := parametersOf(q)
-	if len(all) == 0 || (shape.selection == nil && shape.names == nil) {
+	var ok bool
+	if shape.text, ok = textWithout(source, q.Span, variables); !ok {
 		return nil
 	}
-	shape.last = slices.Max(all)
 	return shape
 }
 
-// noteEqualities sets names and parameters if each of the conditions equates a name with a parameter.
-func (s *lookupShape) noteEqualities(conditions []parser.Expr, body *parser.Select) {
-	names := &parser.Select{Span: body.Span, From: body.From}
-	var parameters []int
-	for _, condition := range conditions {
-		o, ok := condition.(*parser.Operation)
-		if !ok || o.Op != "=" || o.Quantifier != "" {
-			return
+// split divides a WHERE clause into comparisons and the rest, and returns the variables.
+func (s *lookupShape) split(body *parser.Select) (variables []parser.Expr) {
+	var rest parser.Expr
+	mayFail := false
+	for _, condition := range conjunctsOf(body.Where) {
+		if !isComparison(condition) {
+			mayFail = true
+		} else if own := s.variablesOf(condition); own != nil {
+			s.comparisons = append(s.comparisons, comparison{condition, body, mayFail})
+			variables = append(variables, own...)
+			continue
 		}
+		rest = conjunction(rest, condition)
+	}
+	s.rest[body] = rest
+	return variables
+}
+
+// variablesOf returns the variables in a comparison.
+func (s *lookupShape) variablesOf(e parser.Expr) (variables []parser.Expr) {
+	switch n := e.(type) {
+	case *parser.Parameter:
+		return []parser.Expr{e}
+	case *parser.Literal:
+		if s.last < 0 && (n.Kind == parser.NumberLiteral || n.Kind == parser.StringLiteral) {
+			return []parser.Expr{e}
+		}
+	case *parser.Cast:
+		return s.variablesOf(n.Of)
+	case *parser.Operation:
+		for _, operand := range n.Args {
+			variables = append(variables, s.variablesOf(operand)...)
+		}
+	}
+	return variables
+}
+
+// textWithout returns a text in which a NUL replaces each literal among some variables. It reports
+// false if that would be ambiguous.
+func textWithout(source string, all parser.Span, variables []parser.Expr) (string, bool) {
+	slices.SortFunc(variables, func(a, b parser.Expr) int { return cmp.Compare(a.Pos().Start, b.Pos().Start) })
+	var text strings.Builder
+	from := all.Start
+	for _, v := range variables {
+		literal, ok := v.(*parser.Literal)
+		if !ok {
+			continue
+		}
+		if literal.Start < from { // The parser has repeated an operand.
+			return "", false
+		}
+		text.WriteString(source[from:literal.Start])
+		text.WriteByte(0)
+		from = literal.End
+	}
+	text.WriteString(source[from:all.End])
+	return text.String(), !strings.Contains(all.In(source), "\x00")
+}
+
+// swapConditions removes the comparisons from the syntax tree. A second call restores them.
+func (s *lookupShape) swapConditions() {
+	for body, condition := range s.rest {
+		body.Where, s.rest[body] = condition, body.Where
+	}
+}
+
+// equality returns the operands of a comparison that equates a name with anything, or else nil.
+func (c comparison) equality() (*parser.Name, parser.Expr) {
+	if o, ok := c.Expr.(*parser.Operation); ok && o.Op == "=" && o.Quantifier == "" {
 		for i, operand := range o.Args {
-			name, isName := operand.(*parser.Name)
-			if p, isParameter := o.Args[1-i].(*parser.Parameter); isName && isParameter {
-				names.Items = append(names.Items, parser.SelectItem{Expr: name})
-				parameters = append(parameters, p.Number-1)
+			if name, ok := operand.(*parser.Name); ok {
+				return name, o.Args[1-i]
 			}
 		}
 	}
-	if len(parameters) > 0 && len(parameters) == len(conditions) {
-		s.names, s.parameters = &parser.Query{Span: body.Span, Body: names}, parameters
+	return nil, nil
+}
+
+// listTables records whether WHERE can filter each table in an item of FROM before its joins. That
+// does not hold for a table that an outer join pads. It reports false if the item has anything else
+// that a name could refer to.
+func listTables(item parser.From, canFilter bool, tables map[*parser.TableRef]bool) bool {
+	switch n := item.(type) {
+	case *parser.TableRef:
+		tables[n] = canFilter
+		return true
+	case *parser.Join:
+		if n.AsOf || n.Alias.Name.Name != "" || n.UsingAlias.Name != "" {
+			return false
+		}
+		return listTables(n.Left, canFilter && (n.Kind == "inner" || n.Kind == "left"), tables) &&
+			listTables(n.Right, canFilter && (n.Kind == "inner" || n.Kind == "right"), tables)
 	}
+	return false
 }
 
 // conjunctsOf splits a condition, which may be nil, at its ANDs.
@@ -166,49 +235,11 @@ func isComparison(e parser.Expr) bool {
 		return true
 	case *parser.Cast:
 		_, ofParameter := e.Of.(*parser.Parameter)
-		return ofParameter
+		_, ofLiteral := e.Of.(*parser.Literal)
+		return ofParameter || ofLiteral
 	case *parser.Operation:
 		return slices.Contains(comparisonOps, e.Op) &&
 			!slices.ContainsFunc(e.Args, func(operand parser.Expr) bool { return !isComparison(operand) })
 	}
 	return false
-}
-
-// parametersOf returns the index of each parameter that occurs in a tree.
-func parametersOf(tree parser.Statement) (indices []int) {
-	_ = parser.Walk(tree, func(node parser.Statement, _ int) error { // the visitor never fails
-		if p, ok := node.(*parser.Parameter); ok {
-			indices = append(indices, p.Number-1)
-		}
-		return nil
-	})
-	return indices
-}
-
-func readsOtherInput(q *parser.Query, table *parser.TableRef) (found bool) {
-	_ = parser.Walk(q, func(node parser.Statement, _ int) error { // the visitor never fails
-		switch node.(type) {
-		case *parser.FileRef, *parser.TableRef:
-			found = found || node != table
-		}
-		return nil
-	})
-	return found
-}
-
-// lookupPlan is the plan for a lookupShape, with everything that it depends on.
-type lookupPlan struct {
-	version int64 // of the DB, whose types the query may name
-	zone    string
-	style   Style
-	counts  []plan.Expr // the values of lookupShape.page
-	source  *published.Lookup
-
-	// flow has never run, and each run takes a fresh copy. It is nil if the plan cannot be kept.
-	flow    *inline.Flow
-	key     []int         // the index of the parameter for each field of the key; nil unless they give just the key
-	equated []arrow.Field // the field for each of lookupShape.parameters; may be nil
-	end     flowEnd
-	columns []Column
-	page    binder.Page
 }

@@ -68,7 +68,7 @@ func (s *snapshot) Saved(name []parser.Ident, savepoint string) (*algebra.Table,
 	}
 	s.warnOfOmissions(job, m.Name, m.Omitted)
 	s.warnOfClock(job, m)
-	return published.Table(m), nil
+	return published.Table(m, nil), nil
 }
 
 // AsOf implements binder.PastCatalog.

@@ -38,7 +38,13 @@ func (x *execution) refresh(ctx context.Context, n *parser.Refresh) error {
 			return problem(activeTransaction, "this transaction has already read job %s, and keeps seeing those rows: "+
 				"refresh before its first read, or after its end", job)
 		}
-		return x.checkFresh(job, v)
+		if err := x.checkFresh(job, v); err != nil {
+			return err
+		}
+		// The client's next read may go to another server.
+		type settledJob string
+		_, err = fetch(x, settledJob(job), func() (struct{}, error) { return struct{}{}, x.db.cache.Settle(ctx, job) })
+		return err
 	})
 }
 

@@ -1,23 +1,29 @@
 package session
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"slices"
+	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
 
 	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/base/clock"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/internal/parser"
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/sql/algebra"
 	"github.com/sabot-stream/sabot/internal/sql/binder"
+	"github.com/sabot-stream/sabot/internal/sql/published"
 	"github.com/sabot-stream/sabot/internal/worker/inline"
 	"github.com/sabot-stream/sabot/view"
 )
@@ -27,8 +33,8 @@ type LiveOutput interface {
 	Output
 	// Commit follows the rows of each checkpoint. The output must pass them on.
 	Commit() error
-	// Idle is called a few times a second while the subscription waits. The output must pass on
-	// any warnings. An error ends the subscription.
+	// Idle is called before the subscription waits, and at least twice a minute. The output must pass
+	// on any warnings. An error ends the subscription.
 	Idle() error
 }
 
@@ -51,11 +57,13 @@ func changeColumns(query []Column) []Column {
 // has rows that the server cannot name. Each subscription has its own state.
 type subscription struct {
 	*execution
-	out LiveOutput
+	out     LiveOutput
+	attempt int // from 1
 
 	job      string
 	views    []*subscribedView
-	follower *view.Follower
+	follower *view.Follower // nil while the subscription waits
+	cached   *view.View     // the commit that the follower has begun with; likewise
 	flow     *inline.Flow
 	columns  []Column
 	changes  *bag // of the result since the last commit
@@ -65,11 +73,13 @@ type subscription struct {
 
 // subscribedView is an input of a subscription.
 type subscribedView struct {
-	*view.Materialized
-	sources []string // of the flow
+	view.Followed // From is valid while there is no follower
+	subset        *published.Subset
+	sources       []string // of the flow
 	// rows are those that the flow has taken, unless the view has a history. They are retracted
 	// before the view is read again.
-	rows *bag
+	rows         *bag
+	isIncomplete bool // a load has failed, and must be repeated
 	// omissions are the warnings about missing rows that the client has got, and that still apply.
 	omissions  []string
 	violations []string // likewise, for its unique indexes
@@ -83,7 +93,7 @@ func (x *execution) subscribe(ctx context.Context, n *parser.Subscribe, out Outp
 			"use COPY (SUBSCRIBE ...) TO STDOUT")
 	}
 	for attempt := 1; ; attempt++ {
-		s := &subscription{execution: x, out: live}
+		s := &subscription{execution: x, out: live, attempt: attempt}
 		x.subscription, x.memory = s, x.budget()
 		clear(x.fetched)
 		x.failureChecks = nil
@@ -97,6 +107,9 @@ func (x *execution) subscribe(ctx context.Context, n *parser.Subscribe, out Outp
 			return problem(sqlstate.SerializationFailure, "job %s keeps deleting the commit that this statement "+
 				"is reading: run it again", s.job)
 		}
+		if _, err := x.db.cache.Newest(ctx, s.job); err != nil { // The cache may still have the deleted commit.
+			return err
+		}
 	}
 }
 
@@ -107,15 +120,25 @@ func (s *subscription) table(job string, m *view.Materialized) (*algebra.Table, 
 		return nil, s.checkFollowable("a second job")
 	}
 	s.job = job
+	t := s.inputFor(m, algebra.Demand{})
+	t.Narrow = func(d algebra.Demand) *algebra.Table { return s.inputFor(m, d) }
+	return t, nil
+}
+
+func (s *subscription) inputFor(m *view.Materialized, d algebra.Demand) *algebra.Table {
+	viewName, schema := m.Name, m.Schema // The table must not keep the commit alive.
 	source := func(name string) []plan.Spec {
-		i := slices.IndexFunc(s.views, func(v *subscribedView) bool { return v.Name == m.Name })
+		i := slices.IndexFunc(s.views, func(v *subscribedView) bool { return v.Name == viewName })
 		if i < 0 {
-			i, s.views = len(s.views), append(s.views, &subscribedView{Materialized: m})
+			v := &subscribedView{Followed: view.Followed{Name: viewName}, subset: published.NewSubset(viewName, d)}
+			i, s.views = len(s.views), append(s.views, v)
+		} else {
+			s.views[i].subset.Add(d)
 		}
 		s.views[i].sources = append(s.views[i].sources, name)
-		return []plan.Spec{algebra.SourceSpec(name, algebra.Records{Schema: m.Schema}, plan.SourceSpec{Retracts: true})}
+		return []plan.Spec{algebra.SourceSpec(name, algebra.Records{Schema: schema}, plan.SourceSpec{Retracts: true})}
 	}
-	return &algebra.Table{Name: m.Name, Schema: m.Schema, Rows: float64(max(1, m.Rows)), Source: source}, nil
+	return &algebra.Table{Name: m.Name, Schema: m.Schema, Rows: float64(max(1, m.Rows)), Source: source}
 }
 
 // run returns view.ErrStale only before it has sent anything.
@@ -131,9 +154,10 @@ func (s *subscription) run(ctx context.Context, n *parser.Subscribe) error {
 	if err != nil {
 		return err
 	}
-	poll, leave := s.db.polls.Join(s.db.cache, s.job)
+	watch, leave := s.db.watches.Join(s.db.cache, s.job, s.cached)
 	defer leave()
-	defer s.follower.Close()
+	s.jobs.Reset()
+	clear(s.fetched)
 	for {
 		var caughtUp bool
 		err := s.withinTimeout(ctx, func(ctx context.Context) (err error) {
@@ -141,20 +165,93 @@ func (s *subscription) run(ctx context.Context, n *parser.Subscribe) error {
 			return err
 		})
 		// A view may be unreadable for a while, as may the bucket.
-		for caughtUp || (base.KindOf(err) == base.Retry && !errors.Is(err, view.ErrStale)) {
-			if err := s.out.Idle(); err != nil {
-				return err
+		if caughtUp || (base.KindOf(err) == base.Retry && !errors.Is(err, view.ErrStale)) {
+			if err = s.out.Idle(); err == nil {
+				err = s.wait(ctx, watch, caughtUp)
 			}
-			var newest *view.View
-			if newest, err = poll.Next(ctx); err == nil {
-				s.follower.MoveTo(newest)
-			}
-			caughtUp = false
 		}
 		if err != nil {
 			return err
 		}
 	}
+}
+
+const retryInterval = 250 * time.Millisecond
+
+// wait pauses until there may be something to send, and then follows the newest commit.
+func (s *subscription) wait(ctx context.Context, watch *published.Watch, caughtUp bool) (err error) {
+	commit := s.follower.View()
+	hasOvertaken := commit != s.cached
+	s.stopFollower()
+	switch {
+	case hasOvertaken: // The cache must not lead it back.
+		_, err = s.db.cache.Newest(ctx, s.job)
+		for base.KindOf(err) == base.Retry && clock.Real().Sleep(ctx, retryInterval) == nil {
+			_, err = s.db.cache.Newest(ctx, s.job)
+		}
+	case caughtUp:
+		commit, err = s.sleep(ctx, watch, commit)
+	default:
+		err = clock.Real().Sleep(ctx, retryInterval)
+	}
+	s.follow(cmp.Or(s.db.cache.Known(s.job), commit))
+	return cmp.Or(context.Cause(ctx), watch.Err(), err)
+}
+
+// sleep waits for a change of the subscription's rows. It moves the cursors past the commits that
+// have changed only other rows, and returns the last of these.
+func (s *subscription) sleep(ctx context.Context, watch *published.Watch, commit *view.View) (*view.View, error) {
+	var subsets []*published.Subset
+	longest := time.Hour
+	for _, v := range s.views {
+		subsets = append(subsets, v.subset)
+		// The client needs a newer checkpoint to resume from before its last one leaves the history.
+		if m, err := commit.Find(v.Name); err == nil && m.History() > 0 {
+			longest = min(longest, max(time.Second, m.History()/10))
+		}
+	}
+	ctx, cancel := context.WithTimeout(ctx, longest)
+	defer cancel()
+	commit, outage := watch.Wait(ctx, commit, subsets, func() bool { return s.out.Idle() == nil })
+	if outage != nil && watch.Err() == nil && s.Warn != nil {
+		s.Warn(s.withhold(fmt.Sprintf("the changes of job %s are delayed until its bucket can be read", s.job), outage))
+	}
+	for _, v := range s.views {
+		m, err := commit.Find(v.Name)
+		if err != nil {
+			return commit, err
+		}
+		end, _, err := m.LastChange()
+		if err != nil {
+			return commit, err
+		}
+		if end.Checkpoint > v.From.Checkpoint {
+			v.From = end
+			s.isDirty = true
+		}
+	}
+	return commit, nil
+}
+
+// follow starts a follower from the cursors of the views up to a commit of the cache.
+func (s *subscription) follow(commit *view.View) {
+	var followed []view.Followed
+	for _, v := range s.views {
+		followed = append(followed, v.Followed)
+	}
+	s.follower, s.cached = view.NewFollower(commit, followed, batchRows), commit
+}
+
+// stopFollower saves the cursors, and releases the commit.
+func (s *subscription) stopFollower() {
+	for i, v := range s.views {
+		v.From = s.follower.Cursor(i)
+		if v.isIncomplete {
+			v.From = view.Cursor{}
+		}
+	}
+	s.follower.Close()
+	s.follower, s.cached = nil, nil
 }
 
 // withinTimeout applies the time limit of a statement to one part of the work.
@@ -165,6 +262,9 @@ func (s *subscription) withinTimeout(ctx context.Context, work func(context.Cont
 }
 
 func (s *subscription) close() {
+	if s.follower != nil {
+		s.follower.Close()
+	}
 	if s.flow != nil {
 		_ = s.flow.Close() // its sources have no connections
 	}
@@ -176,24 +276,45 @@ func (s *subscription) start(ctx context.Context, n *parser.Subscribe) error {
 	if err := s.openFlow(ctx, n.Query); err != nil {
 		return err
 	}
-	followed := make([]view.Followed, len(s.views))
-	for i, v := range s.views {
-		followed[i] = view.Followed{Name: v.Name, Columns: s.columnsInUse(v)}
-		if v.Building != "" && s.Warn != nil { // not with the first rows, which may be hours away
+	if n.After != nil && *n.After > checkpoint.WholeEpoch(s.jobs.Opened(s.job).Manifest()) && s.attempt == 1 {
+		return view.ErrStale // The client may come from a server that knows a newer commit.
+	}
+	catalog, err := s.jobs.Catalog(ctx, s.job)
+	if err != nil {
+		return err
+	}
+	for _, v := range s.views {
+		target := plan.Target{Name: v.Name}
+		m := catalog.Views[target]
+		v.Columns = s.columnsInUse(v, m.Schema)
+		if v.NoCopy = v.subset.CanFind(m); !v.NoCopy {
+			v.subset.Advise(m, s.advisorFor(jobRelation{named: catalog.Find(target)}))
+		}
+		if m.Building != "" && s.Warn != nil { // not with the first rows, which may be hours away
 			s.Warn(fmt.Sprintf("view %s.%s is still being built (%s), so the subscription waits for it", s.job, v.Name,
-				v.Building))
+				m.Building))
 		}
-		if v.History() == 0 {
-			v.rows = s.newBag(arrow.NewSchema(followed[i].Columns, nil))
+		if m.History() == 0 {
+			v.rows = s.newBag(arrow.NewSchema(v.Columns, nil))
+		}
+		if n.After != nil {
+			if err := s.resume(ctx, v, m, *n.After); err != nil {
+				return err
+			}
 		}
 	}
-	if n.After != nil {
-		if err := s.resume(ctx, *n.After, followed); err != nil {
-			return err
-		}
+	s.follow(s.jobs.Opened(s.job))
+	if n.After == nil {
+		return nil
 	}
-	s.follower = view.NewFollower(s.jobs.Opened(s.job), followed, batchRows)
-	return nil
+	// The client has the result so far.
+	if err := errors.Join(s.flow.Flush(ctx), s.empty(&s.changes)); err != nil {
+		return err
+	}
+	if err := s.begin(); err != nil {
+		return err
+	}
+	return s.out.Commit()
 }
 
 func (s *subscription) openFlow(ctx context.Context, q *parser.Query) error {
@@ -235,41 +356,38 @@ func (s *subscription) empty(b **bag) error {
 	return s.memory.Resize(&old.held, 0)
 }
 
-func (s *subscription) columnsInUse(v *subscribedView) []arrow.Field {
-	return slices.DeleteFunc(v.Schema.Fields(), func(f arrow.Field) bool {
+func (s *subscription) columnsInUse(v *subscribedView, schema *arrow.Schema) []arrow.Field {
+	return slices.DeleteFunc(schema.Fields(), func(f arrow.Field) bool {
 		return !slices.ContainsFunc(v.sources, func(source string) bool {
 			return s.flow.Graph.Nodes[s.flow.Graph.Plan.Node(source).ID].Out.Columns.HasField(f.Name)
 		})
 	})
 }
 
-// resume brings the flow to a checkpoint whose result the client has, and sets the cursors after
-// it.
-func (s *subscription) resume(ctx context.Context, checkpoint uint64, followed []view.Followed) error {
-	hasState := len(s.flow.Graph.Stages) > 1
-	for i, v := range s.views {
-		past, cursor, err := v.AtCheckpoint(checkpoint)
-		followed[i].From = cursor
-		if err == nil && (hasState || v.rows != nil) {
-			err = s.load(ctx, v, past, followed[i].Columns)
-		}
-		if err != nil {
-			return err
-		}
-	}
-	if err := errors.Join(s.flow.Flush(ctx), s.empty(&s.changes)); err != nil {
+// resume gives the flow the rows that a view had at a checkpoint, and sets the cursor after it.
+func (s *subscription) resume(ctx context.Context, v *subscribedView, m *view.Materialized, checkpoint uint64) error {
+	past, cursor, err := m.AtCheckpoint(checkpoint)
+	v.From = cursor
+	if hasState := len(s.flow.Graph.Stages) > 1; err != nil || (!hasState && v.rows == nil) {
 		return err
 	}
-	if err := s.begin(); err != nil {
-		return err
+	if v.NoCopy && v.rows != nil { // Without a history, the view has not changed since.
+		return s.load(ctx, v, v.subset.Read(ctx, m, v.columnNames()))
 	}
-	return s.out.Commit()
-}
-
-func (s *subscription) load(ctx context.Context, v *subscribedView, past *view.Past, columns []arrow.Field) error {
 	var held int64
 	hold := func(bytes int64) error { return s.memory.Resize(&held, bytes) }
-	for rows, err := range past.Scan(ctx, hold, operator.RowType{Columns: arrow.NewSchema(columns, nil)}.Names()...) {
+	if err := s.load(ctx, v, past.Scan(ctx, hold, v.columnNames()...)); err != nil {
+		return err
+	}
+	return hold(0)
+}
+
+func (v *subscribedView) columnNames() []string {
+	return operator.RowType{Columns: arrow.NewSchema(v.Columns, nil)}.Names()
+}
+
+func (s *subscription) load(ctx context.Context, v *subscribedView, batches iter.Seq2[arrow.RecordBatch, error]) error {
+	for rows, err := range batches {
 		if err == nil {
 			err = s.take(ctx, v, rows, nil)
 		}
@@ -277,7 +395,7 @@ func (s *subscription) load(ctx context.Context, v *subscribedView, past *view.P
 			return err
 		}
 	}
-	return hold(0)
+	return nil
 }
 
 // advance sends the changes of the next checkpoint, unless the follower has caught up.
@@ -339,13 +457,29 @@ func (s *subscription) apply(ctx context.Context, step *view.Step) error {
 	switch {
 	case step.Rows != nil:
 		return s.take(ctx, v, step.Rows, step.Signs)
-	case step.Gap == view.NoGap:
-		return nil
+	case step.Gap == view.NoGap && !v.isIncomplete: // There are no rows to replace.
 	case v.rows == nil && !s.hasBegun:
 		return view.ErrStale
 	case v.rows == nil:
-		return problem(outsideHistory, "view %s %v: subscribe again, without AFTER", v.QualifiedName(), step.Gap)
+		return problem(outsideHistory, "view %s.%s %v: subscribe again, without AFTER", s.job, v.Name, step.Gap)
+	default:
+		if err := s.retract(ctx, v); err != nil {
+			return err
+		}
 	}
+	if step.Load == nil {
+		return nil
+	}
+	err := s.load(ctx, v, v.subset.Read(ctx, step.Load, v.columnNames()))
+	v.isIncomplete = err != nil
+	if errors.Is(err, view.ErrStale) { // The next commit will do.
+		return base.WithKind(base.Retry, errors.New(err.Error()))
+	}
+	return err
+}
+
+// retract deletes all rows of a view from the flow.
+func (s *subscription) retract(ctx context.Context, v *subscribedView) error {
 	for rows := range v.rows.batches() {
 		if err := s.push(ctx, v, rows, slices.Repeat([]int8{-1}, int(rows.NumRows()))); err != nil {
 			return err
@@ -358,6 +492,7 @@ func (s *subscription) apply(ctx context.Context, step *view.Step) error {
 func (s *subscription) take(ctx context.Context, v *subscribedView, rows arrow.RecordBatch, signs []int8) error {
 	s.RowsRead.Add(rows.NumRows())
 	if v.rows != nil {
+		rows, signs = v.subset.Select(rows, signs)
 		if err := v.rows.add(rows, signs); err != nil {
 			return err
 		}

@@ -23,7 +23,7 @@ func (s *snapshot) system() *pgcatalog.Catalog {
 	if s.pgCatalog == nil {
 		s.pgCatalog = &pgcatalog.Catalog{User: s.User, Database: s.Database, Settings: s.Settings,
 			ProcessID: s.ProcessID, Started: s.db.opened, Statement: s.Source, Names: s.namesTable, Kept: s.Kept,
-			Now: s.now, List: func() (pgcatalog.Listing, error) { return s.list(s.ctx) }}
+			Activities: s.Activities, Now: s.now, List: func() (pgcatalog.Listing, error) { return s.list(s.ctx) }}
 	}
 	return s.pgCatalog
 }

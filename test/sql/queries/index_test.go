@@ -235,7 +235,7 @@ func TestAnIndexScanReadsFewRows(t *testing.T) {
 		{"select max(x) from j.v", "2 ranges of index v_x_idx, by x, backward, until it has 1 row", 2},
 		{"select 1 from (select min(n) from j.v) unused", "1 range of index v_n_idx, until it has 1 row", 1},
 		{"select odd from j.v order by odd limit 1", "1 range of index v_odd_ten_idx, until it has 1 row", 1001},
-		{"select b.n from j.v a join j.v b on a.n = b.x where a.s = 'k3' and b.x < 5", "1 range of index v_s_idx, by s", 6},
+		{"select b.n from j.v a join j.v b on a.n = b.x where a.s = 'k3' and b.x < 5", "1 range of index v_s_idx, by s", 2},
 		{"select count(*) from j.v where ten = 3", "", 20_000},
 		{"with w as (select n from j.v) select count(*) from w, (select * from w order by n limit 1) f", "", 20_000},
 	} {

@@ -41,7 +41,11 @@ type preparing struct {
 
 func newPreparing(t *testing.T, bucket objstore.Bucket) *preparing {
 	now := time.Date(2024, 1, 2, 12, 0, 0, 0, time.UTC)
-	db := session.Open(session.Options{Bucket: bucket, Now: func() time.Time { return now }})
+	return preparingIn(t, session.Open(session.Options{Bucket: bucket, Now: func() time.Time { return now }}))
+}
+
+// preparingIn closes the DB at the end of the test.
+func preparingIn(t *testing.T, db *session.DB) *preparing {
 	t.Cleanup(func() { db.Close() })
 	s := &preparing{t: t, Session: backend.New(db.ClientSession(), 0)}
 	s.Warn = func(message string) { s.warnings = append(s.warnings, message) }
@@ -101,7 +105,7 @@ func (s *preparing) run(values string) (answer string, wasKept bool) {
 		s.t.Fatal(err)
 	}
 	plain := st
-	plain.Plan = nil
+	plain.Inputs = &session.Inputs{} // Only a new plan can record its inputs.
 	answer = s.answer(plain)
 	before := st.Plan.Uses()
 	for range 3 {
@@ -175,7 +179,15 @@ func TestKeptPlanChangesNoResult(t *testing.T) {
 		{"", "select now() from j.ns where n = $1", "", "1"},
 		{"", "select current_user from j.ns where n = $1", "", "1"},
 		{"", "select current_setting('jit') from j.ns where n = $1", "", "1"},
-		{"", "select (select count(*) from j.ns) from j.ns where n = $1", "", "1"},
+		{"", "select (select count(*) from j.ns) from j.ns where n = $1", "1", ""},
+		{"", "select * from j.ns a join j.pairs b on a.n = b.n where a.n = $1 and b.s = $2", "2|a;2|B;1|B", ""},
+		{"", "select * from j.ns a left join j.pairs b on a.c = b.n where a.n = $1", "1;2;3", ""},
+		{"", "select * from j.ns a left join j.pairs b on a.c = b.n where b.n = $1", "", "1"},
+		{"", "select * from j.ns a full join j.pairs b on a.c = b.n where a.n = $1", "", "1"},
+		{"", "select * from j.ns a join j.pairs b using (n) where n = $1", "", "1"},
+		{"", "select * from j.ns a, j.pairs b where a.n = $1 or b.n = $1", "", "1"},
+		{"", "select * from j.ns where n not in (select n from j.pairs where s = $1)", "a;B;x", ""},
+		{"", "select * from j.ns a where exists (select from j.copies where a.n = $1)", "", "1"},
 		{"", "select relname from pg_class where relname = $1", "", "ns"},
 	} {
 		s.prepare(c.types, c.query)

@@ -94,6 +94,7 @@ func TestOmissionsReachSubscribers(t *testing.T) {
 		shop := newTill(t)
 		shop.columns = ratio
 		db := session.Open(session.Options{Bucket: shop.bucket})
+		t.Cleanup(func() { db.Close() })
 		shop.sell(run.Options{}, "a,1")
 		totals, plain := subscribe(t, db, "subscribe shop.totals"), subscribe(t, db, "subscribe shop.plain")
 		first := totals.next("insert,a,100")

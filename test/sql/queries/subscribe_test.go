@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -62,6 +63,7 @@ type subscriber struct {
 	commits  chan string
 	ended    chan error
 	warnings chan string
+	read     *atomic.Int64 // rows
 }
 
 func (s *subscriber) Commit() error {
@@ -80,6 +82,7 @@ func subscribe(t *testing.T, db *session.DB, statement string) *subscriber {
 	var running sync.WaitGroup
 	s.warnings = make(chan string, 100)
 	sess := db.ClientSession()
+	s.read = &sess.RowsRead
 	sess.Warn = func(message string) { s.warnings <- message }
 	running.Go(func() { s.ended <- sess.Run(ctx, "test", statement, s) })
 	t.Cleanup(func() { cancel(); running.Wait() })
@@ -127,6 +130,7 @@ func TestSubscribeFollowsCheckpoints(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		shop := newTill(t)
 		db := session.Open(session.Options{Bucket: shop.bucket, Timeout: time.Second, Memory: 16 << 20})
+		t.Cleanup(func() { db.Close() })
 		shop.sell(run.Options{}, "a,1", "b,2")
 		const joined = "select count(*), (select max(cents) from shop.totals) from shop.sold"
 		totals, plain := subscribe(t, db, "subscribe shop.totals"), subscribe(t, db, "subscribe shop.plain")
@@ -178,6 +182,7 @@ func TestSubscriptionsShareOnePoll(t *testing.T) {
 		shop.sell(run.Options{}, "a,1")
 		bucket := fault.Wrap(shop.bucket, nil)
 		db := session.Open(session.Options{Bucket: bucket})
+		t.Cleanup(func() { db.Close() })
 		for range 5 {
 			subscribe(t, db, "subscribe shop.totals").next("insert,a,1")
 			time.Sleep(111 * time.Millisecond)
