@@ -8,6 +8,7 @@ import (
 	"net"
 	"os"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 	"unicode/utf8"
@@ -33,7 +34,8 @@ var (
 	errTerminated = refusal("57P01", "terminating connection due to administrator command")
 )
 
-// connection is the state of one client. Other goroutines only call interrupt and terminate.
+// connection is the state of one client. Other goroutines only call interrupt and terminate, and read
+// its activity.
 type connection struct {
 	*backend.Session
 	*sender
@@ -45,7 +47,11 @@ type connection struct {
 	source   string                                  // the text that the positions of errors refer to
 	observer Observer
 
-	terminated atomic.Bool
+	terminated   atomic.Bool
+	isRestricted bool // its user lacks the grant *
+
+	activityMu sync.Mutex
+	activity   session.Activity
 }
 
 func newConnection(stream net.Conn, reader *buffer.Reader, sess *backend.Session) *connection {
@@ -208,6 +214,7 @@ func (c *connection) ready() {
 			c.send(&pgproto3.ParameterStatus{Name: name, Value: c.messageField(value)})
 		}
 	}
+	c.noteIdle()
 	c.send(&pgproto3.ReadyForQuery{TxStatus: c.Status()})
 	c.flush()
 }
@@ -255,6 +262,7 @@ func (c *connection) messageField(text string) string {
 // query runs a simple query. As in Postgres, a syntax error prevents all its statements.
 func (c *connection) query(ctx context.Context, text string) error {
 	c.source = text
+	c.noteActive(text)
 	statements, err := c.Parse(ctx, "query", text)
 	if err == nil && statements == nil {
 		c.send(&pgproto3.EmptyQueryResponse{})
@@ -282,6 +290,7 @@ func (c *connection) formatsOf(st session.Statement) []int16 {
 
 func (c *connection) parse(ctx context.Context, m *pgproto3.Parse) error {
 	c.source = m.Query
+	c.noteActive(m.Query)
 	statements, err := c.Parse(ctx, "query", m.Query)
 	if err != nil {
 		return err
@@ -411,6 +420,7 @@ func (c *connection) execute(ctx context.Context, m *pgproto3.Execute) error {
 		return nil
 	}
 	c.source = p.Source
+	c.noteActive(p.Source)
 	defer c.observe(p.Statement, clock.Real().Now())
 	out := &rows{sender: c.sender, session: c.Session.Session, described: true, columns: p.Columns, formats: p.Formats}
 	suspended, err := c.Execute(ctx, p, int64(max(0, int32(m.MaxRows))), out.outputFor(p.Statement))

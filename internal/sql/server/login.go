@@ -37,6 +37,10 @@ func (c *connection) authenticate(users *Users) error {
 	c.send(&pgproto3.AuthenticationSASLFinal{Data: []byte(signature)})
 	if a.grants != nil {
 		c.Restrict(a.grants)
+		c.isRestricted = true
+	}
+	if a.maxStaleness != "" {
+		return c.Settings.Set("max_staleness", a.maxStaleness)
 	}
 	return nil
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot/internal/base/clock"
+	"github.com/sabot-stream/sabot/internal/base/memlimit"
 )
 
 // LimitProcess sets the Go runtime's memory limit, so that a server stays within that many bytes. It returns
@@ -15,6 +16,7 @@ import (
 func LimitProcess(bytes int64) (heap, shared int64) {
 	const code = 80 << 20 // the resident pages of the program, which the runtime does not count
 	bytes = max(bytes-code, bytes/2)
+	memlimit.Ballast() // Without it, small reads spend a third of their time in the collector.
 	debug.SetMemoryLimit(min(bytes*95/100, debug.SetMemoryLimit(-1)))
 	return bytes * 85 / 100, bytes * 60 / 100
 }

@@ -138,7 +138,8 @@ func (s *server) serve(ctx context.Context, conn net.Conn) {
 	defer c.Close()
 	defer c.flush()
 	c.observer = s.Observer
-	c.Signal = func(process uint32, terminate bool) (bool, error) { return s.signal(c.User, process, terminate) }
+	c.Signal = func(process uint32, terminate bool) (bool, error) { return s.signal(c, process, terminate) }
+	c.Activities = func() []session.Activity { return s.activities(c) }
 	key, err := s.start(c, version, stream != net.Conn(raw))
 	if err != nil {
 		c.sendError("FATAL", err)
@@ -228,6 +229,10 @@ func (s *server) join(c *connection) (key uint64, err error) {
 	}
 	s.sessions[key] = c
 	c.ProcessID = uint32(key >> 32)
+	c.activity = session.Activity{ProcessID: c.ProcessID, User: c.User, Database: c.Database, Start: clock.Real().Now()}
+	if address, ok := c.stream.RemoteAddr().(*net.TCPAddr); ok {
+		c.activity.Client = address.AddrPort()
+	}
 	c.send(&pgproto3.BackendKeyData{ProcessID: c.ProcessID,
 		SecretKey: binary.BigEndian.AppendUint32(nil, uint32(key))})
 	return key, nil
@@ -249,15 +254,15 @@ func (s *server) cancel(_ context.Context, process, secret int32) error {
 	return nil
 }
 
-// signal implements session.Session.Signal for a user.
-func (s *server) signal(user string, process uint32, terminate bool) (bool, error) {
+// signal implements session.Session.Signal.
+func (s *server) signal(from *connection, process uint32, terminate bool) (bool, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, c := range s.sessions {
 		switch {
 		case c.ProcessID != process:
 			continue
-		case c.User != user:
+		case !from.controls(c):
 			return false, refusal("42501", "permission denied: the connection %d belongs to another user", process)
 		case terminate:
 			c.terminate()

@@ -218,6 +218,12 @@ func TestTools(t *testing.T) {
 			return runClient(t, client(t, "clients/bin/python"), toolFiles+"use_clients.py", url, name)
 		})
 	}
+	for _, name := range []string{"django", "sqlalchemy_orm"} {
+		w.compare(t, name, func(t *testing.T, url string) string {
+			pool := strings.Replace(w.PgBouncerFor(t, url, ""), "postgres:", "postgresql:", 1)
+			return runClient(t, client(t, "clients/bin/python"), toolFiles+"use_clients.py", pool, name)
+		})
+	}
 	for _, name := range []string{"dbt", "superset"} {
 		w.compare(t, name, func(t *testing.T, url string) string {
 			return runClient(t, client(t, name+"/bin/python"), toolFiles+"use_"+name+".py", url, t.TempDir())

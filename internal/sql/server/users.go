@@ -13,6 +13,8 @@ import (
 	"strings"
 
 	"github.com/xdg-go/scram"
+
+	"github.com/sabot-stream/sabot/internal/sql/session"
 )
 
 // Users holds the accounts of a password file. It keeps verifiers, not passwords. It is immutable.
@@ -23,8 +25,9 @@ type Users struct {
 }
 
 type account struct {
-	verifier scram.StoredCredentials
-	grants   []string // nil: no restrictions
+	verifier     scram.StoredCredentials
+	grants       []string // nil: no restrictions
+	maxStaleness string   // the default of the setting; may be empty
 }
 
 const (
@@ -42,6 +45,7 @@ var (
 //
 //	"ann" "correct horse" shop billing.totals
 //
+// A word such as max_staleness=5s among the grants is the user's default for that setting.
 // A file may instead have a single password without quotes, which gives full access under any name.
 // Errors have the number of the line, and none of its text.
 func ParseUsers(text string) (*Users, error) {
@@ -72,7 +76,18 @@ func (u *Users) add(line string) (err error) {
 		return errors.New(`write each line as "name" "password" and grants, or a single password in the whole file`)
 	}
 	name, password := strings.ReplaceAll(fields[1], `""`, `"`), strings.ReplaceAll(fields[2], `""`, `"`)
-	a := account{grants: strings.Fields(strings.ReplaceAll(fields[3], ",", " "))}
+	var a account
+	for word := range strings.FieldsSeq(strings.ReplaceAll(fields[3], ",", " ")) {
+		setting, value, isSetting := strings.Cut(word, "=")
+		if !isSetting || strings.ContainsAny(setting, "./") { // The name of a view may have an equals sign.
+			a.grants = append(a.grants, word)
+			continue
+		}
+		if setting != "max_staleness" || new(session.Settings).Set(setting, value) != nil {
+			return errors.New("the user has an invalid setting: write max_staleness=0 or max_staleness=5s, without spaces")
+		}
+		a.maxStaleness = value
+	}
 	switch _, exists := u.byName[name]; {
 	case exists:
 		return errors.New("an earlier line has the same user")
@@ -129,7 +144,8 @@ func (u *Users) find(name string) account {
 	}
 	key := make([]byte, sha256.Size)
 	rand.Read(key)
-	decoy := account{scram.StoredCredentials{KeyFactors: u.factorsOf(name), StoredKey: key, ServerKey: key}, []string{}}
+	decoy := account{grants: []string{}}
+	decoy.verifier = scram.StoredCredentials{KeyFactors: u.factorsOf(name), StoredKey: key, ServerKey: key}
 	if a, ok := u.byName[name]; ok {
 		return a
 	}

@@ -13,6 +13,8 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/sabot-stream/sabot/internal/sql/session"
+	"github.com/sabot-stream/sabot/internal/testutil/servertest"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/mem"
 	"github.com/sabot-stream/sabot/run"
@@ -54,17 +56,35 @@ func TestLogin(t *testing.T) {
 	}
 }
 
+// Each connection of a pool has the default, even after a client has changed it for a transaction.
+func TestDefaultStalenessBehindAPool(t *testing.T) {
+	tier.Integration(t)
+	address := start(t, "", Options{Connections: 10, Users: usersOf(t, `"postgres" "x" shop max_staleness=5s`)})
+	pool := servertest.StartPostgres(t).PgBouncerFor(t, "postgres://postgres:x@"+address+"/shop", "")
+	first, second := dial(t, pool), dial(t, pool)
+	answer(t, first, "begin; set local max_staleness = 0")
+	expect(t, first, "show max_staleness", "0")
+	expect(t, second, "show max_staleness", "5s")
+	for _, statement := range []string{"commit", "reset all", "discard all"} {
+		answer(t, first, statement)
+		expect(t, first, "show max_staleness", "5s")
+	}
+	expect(t, dial(t, "postgres://postgres:x@"+address+"?max_staleness=1s"), "show max_staleness", "1s")
+}
+
 func TestInvalidPasswordFiles(t *testing.T) {
 	for text, want := range map[string]string{
-		"# hunter2\n":                          "no user",
-		"ann:hunter2:shop\nbob:x:shop":         "line 2: write each line",
-		`"ann" hunter2 shop`:                   "line 1: write each line",
-		`"ann" "" shop`:                        "line 1: write each line",
-		`"ann" "hunter2"`:                      "line 1: the user has no grants",
-		`"ann" "SCRAM-SHA-256$hunter2" *`:      "line 1: the SCRAM verifier",
-		`"a" "b" *` + "\nhunter2":              "line 2: write each line",
-		"hunter2\n" + `"a" "b" *`:              "line 2: write each line",
-		strings.Repeat(`"a" "b" shop`+"\n", 2): "line 2: an earlier line",
+		"# hunter2\n":                             "no user",
+		"ann:hunter2:shop\nbob:x:shop":            "line 2: write each line",
+		`"ann" hunter2 shop`:                      "line 1: write each line",
+		`"ann" "" shop`:                           "line 1: write each line",
+		`"ann" "hunter2" shop max_staleness=soon`: "line 1: the user has an invalid setting",
+		`"ann" "hunter2" shop max_stalness=0`:     "line 1: the user has an invalid setting",
+		`"ann" "hunter2"`:                         "line 1: the user has no grants",
+		`"ann" "SCRAM-SHA-256$hunter2" *`:         "line 1: the SCRAM verifier",
+		`"a" "b" *` + "\nhunter2":                 "line 2: write each line",
+		"hunter2\n" + `"a" "b" *`:                 "line 2: write each line",
+		strings.Repeat(`"a" "b" shop`+"\n", 2):    "line 2: an earlier line",
 	} {
 		_, err := ParseUsers(text)
 		if got := fmt.Sprint(err); !strings.Contains(got, want) || strings.Contains(got, "hunter2") {

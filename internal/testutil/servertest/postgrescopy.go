@@ -1,6 +1,7 @@
 package servertest
 
 import (
+	"net/url"
 	"fmt"
 	"net"
 	"os"
@@ -115,13 +116,23 @@ func (p *Postgres) Open(t testing.TB, name string) *Database {
 // are further lines of its configuration. It also admits a user with the name of the database.
 func (p *Postgres) PgBouncer(t testing.TB, database, settings string) string {
 	t.Helper()
+	return p.PgBouncerFor(t, p.URL(database), settings)
+}
+
+// PgBouncerFor is like PgBouncer for the URL of any local server. It logs in there with the URL's password.
+func (p *Postgres) PgBouncerFor(t testing.TB, server, settings string) string {
+	t.Helper()
+	u, err := url.Parse(server)
+	must(t, err)
+	database := u.Path[1:]
+	password, _ := u.User.Password()
 	program, err := exec.LookPath("pgbouncer")
 	if err != nil {
 		program = "/usr/sbin/pgbouncer"
 	}
 	dir, addr := p.tempDir(t), freeAddress(t)
 	users, config := filepath.Join(dir, "users"), filepath.Join(dir, "pgbouncer.ini")
-	must(t, os.WriteFile(users, fmt.Appendf(nil, "%q \"\"\n%q \"\"\n", "postgres", database), 0o644))
+	must(t, os.WriteFile(users, fmt.Appendf(nil, "%q %q\n%q \"\"\n", "postgres", password, database), 0o644))
 	must(t, os.WriteFile(config, fmt.Appendf(nil, `[databases]
 * = host=127.0.0.1 port=%s
 [pgbouncer]
@@ -134,7 +145,7 @@ pool_mode = transaction
 server_round_robin = 1
 min_pool_size = 3
 %s
-`, freeport.Port(p.addr), freeport.Port(addr), users, settings), 0o644))
+`, u.Port(), freeport.Port(addr), users, settings), 0o644))
 	cmd := exec.Command(program, config)
 	cmd.Dir, cmd.SysProcAttr = dir, &syscall.SysProcAttr{Credential: p.as}
 	if err := cmd.Start(); err != nil {

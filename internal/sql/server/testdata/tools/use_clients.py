@@ -51,6 +51,64 @@ def use_sqlalchemy():
                 print(c.execute(table.select().order_by(table.c[0])).all())
 
 
+def use_sqlalchemy_orm():
+    from sqlalchemy import ForeignKey, orm, select
+
+    class Base(orm.DeclarativeBase):
+        __table_args__ = {"schema": "shop"}
+
+    class Order(Base):
+        __tablename__ = "orders"
+        id: orm.Mapped[int] = orm.mapped_column(primary_key=True)
+        city: orm.Mapped[str] = orm.mapped_column(ForeignKey("shop.cities.city"))
+
+    class City(Base):
+        __tablename__ = "cities"
+        city: orm.Mapped[str] = orm.mapped_column(primary_key=True)
+        sales = orm.relationship(Order, order_by=Order.id)
+
+    pool = engine("psycopg2")
+    for load in orm.lazyload, orm.joinedload, orm.selectinload, orm.subqueryload:
+        for name in "Bonn", "Ulm", "Kiel":
+            with orm.Session(pool) as session:
+                query = select(City).where(City.city == name).options(load(City.sales)).order_by(City.city).limit(1)
+                print([[o.id for o in c.sales] for c in session.scalars(query).unique()], session.get(Order, 3).city)
+
+
+def use_django():
+    import urllib.parse
+    import django.conf
+    from django.core.paginator import Paginator
+    from django.db import models, transaction
+
+    url = urllib.parse.urlparse(URL)
+    django.conf.settings.configure(DATABASES={"default": {
+        "ENGINE": "django.db.backends.postgresql", "NAME": url.path[1:], "USER": url.username, "HOST": url.hostname,
+        "PORT": url.port, "DISABLE_SERVER_SIDE_CURSORS": True}})
+    django.setup()
+
+    class City(models.Model):
+        city = models.TextField(primary_key=True)
+        cents = models.BigIntegerField()
+
+        class Meta:
+            app_label, db_table = "shop", '"shop"."cities"'
+
+    class Order(models.Model):
+        city = models.ForeignKey(City, models.DO_NOTHING, db_column="city")
+        cents = models.IntegerField()
+
+        class Meta:
+            app_label, db_table = "shop", '"shop"."orders"'
+
+    for n in 1, 2, 3:
+        with transaction.atomic():
+            orders = Order.objects.select_related("city").order_by("-cents")
+            print(orders.get(pk=n).city.cents, Order.objects.first(), orders.filter(id__gt=n).exists())
+            print(list(Paginator(orders, 1).page(n)), City.objects.filter(pk__in=orders.filter(id=n).values("city")))
+            print(orders.filter(city__city__icontains="o", id__lte=n).aggregate(models.Sum("cents")))
+
+
 def use_pandas():
     import pandas
     for schema, name in TABLES:
