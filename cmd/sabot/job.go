@@ -88,6 +88,9 @@ func (c runCmd) Run(ctx context.Context, k *kong.Context) error {
 }
 
 func (c runCmd) runWithServer(ctx context.Context, k *kong.Context) error {
+	if c.Engine.CacheSize > 0 { // The job and the server each have a disk cache.
+		c.Engine.CacheSize /= 2
+	}
 	line, err := c.line(k, fileOf(c.File), c.Own)
 	if err != nil {
 		return err
@@ -99,6 +102,8 @@ func (c runCmd) runWithServer(ctx context.Context, k *kong.Context) error {
 		Bucket:    c.Engine.Bucket,
 		Memory:    memory,
 		LogFormat: c.Engine.LogFormat,
+		CacheDir:  c.Engine.CacheDir,
+		CacheSize: c.Engine.CacheLimit(),
 	}, sqlcmd.Process{Err: k.Stderr, Buckets: jobs.Buckets()})
 	if sabot.KindOf(err) == sabot.Invalid {
 		return usageError(err.Error())

@@ -1,16 +1,12 @@
 package node
 
 import (
-	"os"
 	"path/filepath"
 	"strings"
 
 	"github.com/sabot-stream/sabot/internal/storage/diskcache"
 	"github.com/sabot-stream/sabot/objstore"
 )
-
-// maxCache caps the default size of the disk cache.
-const maxCache = 10 << 30
 
 // openCache opens the disk cache if CacheDir is set or the bucket is remote. The cache is optional,
 // so errors are logged and nil is returned.
@@ -20,38 +16,21 @@ func openCache(p Process, e Execution, bucket objstore.Bucket) *diskcache.Cache 
 	if size < 0 || (dir == "" && !bucket.Limits().Remote) {
 		return nil
 	}
-	without := func(err error) *diskcache.Cache {
-		p.Log.Warn("running without a disk cache; use another --cache-dir, or disable it with --cache-size=0",
-			"error", err)
-		return nil
-	}
-	if dir == "" {
-		base, err := os.UserCacheDir()
-		if err != nil {
-			return without(err)
-		}
-		dir = filepath.Join(base, "sabot")
-	}
-	if size == 0 {
-		free, err := diskcache.Available(dir)
-		if err != nil {
-			return without(err)
-		}
-		size = min(maxCache, free/4)
-	}
 	// Cached pages outlive the process. The bucket's identity keeps them apart from the pages of
 	// other buckets, whose objects may have the same names.
-	c, err := diskcache.Open(dir, diskcache.Options{
+	c, err := diskcache.OpenWithDefaults(dir, diskcache.Options{
 		Bytes:    size,
 		Bucket:   CacheIdentity(p.Bucket),
 		Clock:    p.Clock,
 		OpenFile: e.CacheFile,
 	})
 	if err != nil {
-		return without(err)
+		p.Log.Warn("running without a disk cache; use another --cache-dir, or disable it with --cache-size=0",
+			"error", err)
+		return nil
 	}
 	s := c.Stats()
-	p.Log.Info("using a disk cache", "folder", c.Dir(), "bytes", size, "pages", s.Found, "opened_in", s.Opening)
+	p.Log.Info("using a disk cache", "folder", c.Dir(), "bytes", c.Bytes(), "pages", s.Found, "opened_in", s.Opening)
 	return c
 }
 

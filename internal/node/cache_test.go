@@ -37,7 +37,7 @@ func TestDiskCacheDefaults(t *testing.T) {
 		if rel, err := filepath.Rel(c.under, cache.Dir()); err != nil || !filepath.IsLocal(rel) {
 			t.Errorf("%s: the cache is in %s, want it under %s", c.what, cache.Dir(), c.under)
 		}
-		if n := cache.Bytes(); n > maxCache || n < 1 {
+		if n := cache.Bytes(); n > 10<<30 || n < 1 {
 			t.Errorf("%s: %d bytes", c.what, n)
 		}
 		if err := cache.Close(); err != nil {

@@ -172,6 +172,7 @@ spec:
             - --tls-key=/etc/sabot/tls/tls.key
           env:
             - {name: TMPDIR, value: /tmp} # for cursors
+            - {name: XDG_CACHE_HOME, value: /tmp} # for the disk cache
             - name: SABOT_HTTP_TOKEN
               valueFrom: {secretKeyRef: {name: metrics, key: token}}
             - {name: SABOT_MAX_CONNECTIONS, value: "200"}

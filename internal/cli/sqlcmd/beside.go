@@ -27,15 +27,18 @@ type BesideOptions struct {
 	Bucket    string
 	Memory    int64 // the job's --memory in bytes; 0: the default
 	LogFormat string
+	CacheDir  string
+	CacheSize int64 // in bytes; 0: the default; negative: no disk cache
 }
 
 // Beside is a server that shares its process, and therefore the job's secrets, with a job. It has
 // neither a startup script nor connectors, so none of its sessions can read a variable or a file.
 type Beside struct {
-	listener net.Listener
-	sessions session.Options
-	server   server.Options
-	stop     func() error
+	listener  net.Listener
+	sessions  session.Options
+	server    server.Options
+	stop      func() error
+	closeDisk func()
 }
 
 // ListenBeside binds the address and opens the bucket, which it creates if that is a folder.
@@ -62,6 +65,7 @@ func ListenBeside(ctx context.Context, o BesideOptions, p Process) (*Beside, err
 	if b.sessions.Bucket, err = bucketurl.Open(ctx, o.Bucket, p.Buckets...); err != nil {
 		return nil, errors.Join(err, b.stop())
 	}
+	b.closeDisk = openDisk(&b.sessions, o.Bucket, o.CacheDir, o.CacheSize)
 	fmt.Fprintf(p.Err, "Serving SQL on %s\n", b.listener.Addr())
 	return b, nil
 }
@@ -120,4 +124,7 @@ func (b *Beside) Serve(ctx context.Context, job string) {
 }
 
 // Close disconnects the clients, and waits for their statements to end.
-func (b *Beside) Close() error { return errors.Join(b.stop(), b.sessions.Bucket.Close()) }
+func (b *Beside) Close() error {
+	defer b.closeDisk()
+	return errors.Join(b.stop(), b.sessions.Bucket.Close())
+}

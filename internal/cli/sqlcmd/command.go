@@ -54,6 +54,8 @@ type Flags struct {
 	Listen         string   `group:"Server" env:"-" help:"Serve Postgres clients at this address, after running -f or -c." placeholder:"HOST:PORT"`
 	Security       Security `group:"Server" embed:""`
 	MaxConnections int      `group:"Server" help:"Maximum number of clients (default ${default})." default:"250" placeholder:"N"`
+	CacheDir       string   `group:"Server" help:"Folder of the disk cache for a remote bucket (default: sabot in the user's cache folder)." placeholder:"DIR"`
+	CacheSize      string   `group:"Server" help:"Size limit of the disk cache, such as 20GiB (default: 10GiB, but at most a quarter of the free space); 0: no cache." placeholder:"SIZE"`
 	HTTP           string   `group:"Server" help:"Listen address for /metrics, /livez, /readyz and /startupz (default: none)." placeholder:"HOST:PORT"`
 	HTTPTokenFile  string   `group:"Server" name:"http-token-file" help:"File with the bearer token for /metrics (default: the token itself in $SABOT_HTTP_TOKEN)." placeholder:"FILE"`
 }
@@ -122,6 +124,11 @@ func (f Flags) run(ctx context.Context, p Process) (err error) {
 	var heap int64
 	if f.Listen != "" {
 		heap = f.limitServer(&opt)
+		size, err := f.cacheLimit()
+		if err != nil {
+			return err
+		}
+		defer openDisk(&opt, f.Bucket, f.CacheDir, size)()
 	}
 	m, err := f.startMonitor(ctx, &opt, p.Err)
 	if err != nil {

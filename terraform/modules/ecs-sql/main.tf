@@ -16,7 +16,7 @@ locals {
   # ECS passes secrets only as variables, so the flags for files name these.
   secrets = merge(var.secrets, { SQL_PASSWORDS = var.password_file, SQL_TLS_CERT = var.tls.cert, SQL_TLS_KEY = var.tls.key })
   environment = merge(
-    { AWS_REGION = data.aws_region.current.region },
+    { AWS_REGION = data.aws_region.current.region, SABOT_CACHE_DIR = "/tmp/sabot" },
     { for flag, value in var.parameters : "SABOT_${upper(replace(flag, "-", "_"))}" => value },
     var.script == null ? {} : { SQL_SCRIPT = var.script },
     {

@@ -51,6 +51,7 @@ spec:
             - --tls-key=/etc/sabot/tls/tls.key
           env:
             - {name: TMPDIR, value: /tmp} # for cursors
+            - {name: XDG_CACHE_HOME, value: /tmp} # for the disk cache
             {{- with .Values.serviceMonitor.tokenSecret }}
             - name: SABOT_HTTP_TOKEN
               valueFrom: {secretKeyRef: {name: {{ . }}, key: token}}
