@@ -12,19 +12,27 @@ import (
 
 // streamProbe is the probe that a replication connection works on; see connectors.EndProber.
 type streamProbe struct {
-	id     endprobe.ID // 0: none
-	end    lsn
+	id endprobe.ID // 0: none
+	activityMark
 	passed bool // the stream has been seen at end, or beyond
+}
+
+// activityMark changes whenever the catalog may have changed. The end of the log alone would miss a
+// commit that becomes visible long after it is logged, as when it waits for a synchronous standby.
+type activityMark struct {
+	end      lsn
+	snapshot string // lists the transactions that have not finished
 }
 
 // hasNewProbe reports whether a probe waits for the stream to find its end.
 func (s *logStream) hasNewProbe() bool { return s.probes.Pending() > s.probe.id }
 
 // beginProbe finds the end for the latest probe. The caller must verify the tables afterwards.
-func (s *logStream) beginProbe(ctx context.Context) (end lsn, err error) {
+func (s *logStream) beginProbe(ctx context.Context) (lsn, error) {
 	id := s.probes.Begin()
-	if end, err = s.endOfCommits(ctx); err == nil {
-		s.probe = streamProbe{id: id, end: end}
+	end, snapshot, err := s.endOfCommits(ctx)
+	if err == nil {
+		s.probe = streamProbe{id: id, activityMark: activityMark{end, snapshot}}
 	}
 	return end, err
 }
@@ -33,7 +41,7 @@ func (s *logStream) beginProbe(ctx context.Context) (end lsn, err error) {
 // table has left its publication, say, so without a verification a stale view would pass for fresh.
 func (s *logStream) verifyForProbe(ctx context.Context) error {
 	end, err := s.beginProbe(ctx)
-	if err != nil {
+	if err != nil || s.probe.activityMark == s.verifiedMark {
 		return err
 	}
 	return s.verifyUpTo(ctx, max(end, s.verified))
@@ -77,22 +85,24 @@ func (f *feed) interruptForProbes(conn net.Conn) (stop func()) {
 }
 
 // endOfCommits returns an LSN that follows all commits so far, and that the stream will reach soon.
+// It also returns activityMark.snapshot.
 //
 // The flush position would miss commits with synchronous_commit = off. The insert position may
 // follow records of an open transaction, which nothing flushes for many seconds. So if the two
 // differ, an empty message is committed, which flushes the log. On a standby, the end is the replay
 // position.
-func (f *feed) endOfCommits(ctx context.Context) (lsn, error) {
+func (f *feed) endOfCommits(ctx context.Context) (_ lsn, snapshot string, err error) {
 	var inserted, flushed int64
-	err := f.queries.QueryRow(ctx, `select
+	err = f.queries.QueryRow(ctx, `select
 		(case when standby then pg_last_wal_replay_lsn() else pg_current_wal_insert_lsn() end - '0/0')::bigint,
-		(case when standby then pg_last_wal_replay_lsn() else pg_current_wal_flush_lsn() end - '0/0')::bigint
-		from pg_is_in_recovery() standby`).Scan(&inserted, &flushed)
+		(case when standby then pg_last_wal_replay_lsn() else pg_current_wal_flush_lsn() end - '0/0')::bigint,
+		txid_current_snapshot()::text
+		from pg_is_in_recovery() standby`).Scan(&inserted, &flushed, &snapshot)
 	if err != nil {
-		return 0, fmt.Errorf("find the end of the log: %w", err)
+		return 0, "", fmt.Errorf("find the end of the log: %w", err)
 	}
 	if flushed >= inserted {
-		return lsn(inserted), nil
+		return lsn(inserted), snapshot, nil
 	}
 	end := inserted
 	if !f.cannotEmit {
@@ -107,7 +117,7 @@ func (f *feed) endOfCommits(ctx context.Context) (lsn, error) {
 		_, err = f.queries.Exec(ctx, "select txid_current() from set_config('synchronous_commit', 'local', true)")
 	}
 	if err != nil {
-		return 0, fmt.Errorf("flush the log: %w", err)
+		return 0, "", fmt.Errorf("flush the log: %w", err)
 	}
-	return lsn(end), nil
+	return lsn(end), snapshot, nil
 }

@@ -2,11 +2,16 @@ package postgres_test
 
 import (
 	"fmt"
+	"log/slog"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/conntest"
 	"github.com/sabot-stream/sabot/connectors/postgres"
+	"github.com/sabot-stream/sabot/internal/testutil/servertest"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 func TestProbing(t *testing.T) {
@@ -50,5 +55,46 @@ func TestProbing(t *testing.T) {
 				}
 			})
 		})
+	}
+}
+
+func TestIdleProbesSkipTheCatalog(t *testing.T) {
+	t.Parallel()
+	server := servertest.StartPostgres(t) // Other tests would move the log of a shared one.
+	db := server.Database(t)
+	db.Exec("create table t (k bigint primary key)", "alter database "+db.Name+" set log_statement = 'all'")
+	source := postgres.Source{URL: db.URL, Table: "t", Create: true}
+	env := connectors.Env{Job: "idle", Log: slog.New(slog.DiscardHandler), Now: time.Now}
+	schema, splits, err := source.Describe(t.Context(), connectors.DescribeRequest{Env: env})
+	if err != nil {
+		t.Fatal(err)
+	}
+	r, err := source.Open(t.Context(),
+		connectors.OpenRequest{Env: env, Schema: schema, Described: schema, Split: splits[0], MaxRows: 100})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer r.Close()
+	r.(connectors.Notifier).Notify(func() {})
+	probe := func() (statements int, err error) {
+		before := strings.Count(server.Log(), "LOG: ")
+		r.(connectors.EndProber).ProbeEnd()
+		tier.Wait(t, "the end of a probe", func() bool {
+			_, err = r.Read(t.Context())
+			return err != nil || r.(connectors.EndProber).ReachedEnd()
+		})
+		return strings.Count(server.Log(), "LOG: ") - before, err
+	}
+	// The server's background work, or a periodic verification, may affect any single probe.
+	tier.Wait(t, "a probe that only asks for the end of the log", func() bool {
+		statements, err := probe()
+		if err != nil {
+			t.Fatal(err)
+		}
+		return statements == 1
+	})
+	db.Exec("drop table t")
+	if _, err := probe(); err == nil {
+		t.Error("a probe has missed that the table is gone")
 	}
 }

@@ -55,6 +55,7 @@ type logStream struct {
 	due                bool // the decoded rows have lingered long enough
 	verifyAt, statusAt time.Time
 	probe              streamProbe
+	verifiedMark       activityMark // of the last probe before a verification
 
 	// verifiedTime is the server's time just before the log ended at verified. It is 0 once it has
 	// been delivered as a heartbeat, or if no table needs one.
@@ -262,6 +263,9 @@ func (s *logStream) verifyUpTo(ctx context.Context, end lsn) error {
 		return err
 	}
 	s.verified = end
+	if s.probe.id != 0 {
+		s.verifiedMark = s.probe.activityMark
+	}
 	s.publishEnd(end)
 	return nil
 }
