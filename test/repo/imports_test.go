@@ -197,7 +197,7 @@ func TestHeavyImports(t *testing.T) {
 		"google.golang.org/protobuf": {"formats/protobuf", "checkpoint", "internal/edit", "internal/coord",
 			"internal/worker/compaction", "internal/worker", "internal/control", "internal/control/savepoint", "test/engine/sim",
 			"internal/node/fanout", "internal/startup", "internal/testutil/runtest", "cmd/sabot", "connectors/kinesis"},
-		"github.com/jackc/pgx": {"connectors/postgres", "internal/testutil/servertest", "internal/sql/server", "bench/parts/lookups",
+		"github.com/jackc/pgx": {"connectors/postgres", "examples/follow", "internal/testutil/servertest", "internal/sql/server", "bench/parts/lookups",
 			"bench/workloads/tpcc",
 			"bench/parts/freshreads"},
 		"github.com/go-mysql-org":       {"connectors/mysql", "internal/testutil/mysqltest"},
