@@ -309,7 +309,9 @@ type appCmd struct {
 	freshreads.Application `embed:""`
 }
 
-func (c appCmd) Run(ctx context.Context, w io.Writer) error { return c.Bench(ctx, w) }
+func (c appCmd) Run(ctx context.Context, w io.Writer, self executable) error {
+	return c.Bench(ctx, self.command("serve"), w)
+}
 
 type tpccCmd struct {
 	tpcc.Options `embed:""`

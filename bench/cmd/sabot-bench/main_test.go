@@ -278,6 +278,10 @@ func TestBenchApp(t *testing.T) {
 			t.Errorf("%s: the figures are %+v", operation, got)
 		}
 	}
+	got = bench(t, "app", "--postgres", url, "--rows=3000", "--views=4", "--reads=200", "--json")
+	if got["with writes, join, prepared: CPU time"].Value == 0 {
+		t.Errorf("the figures of reads are %+v", got)
+	}
 }
 
 // The benchmark fails unless each report matches PostgreSQL's answer.

@@ -7,6 +7,7 @@ import (
 	"io"
 	"math/rand/v2"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -16,8 +17,12 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/sabot-stream/sabot/bench/harness/report"
+	"github.com/sabot-stream/sabot/bench/parts/lookups"
 	"github.com/sabot-stream/sabot/internal/base/clock"
 	"github.com/sabot-stream/sabot/internal/sql/session"
+	"github.com/sabot-stream/sabot/objstore"
+	"github.com/sabot-stream/sabot/objstore/file"
+	"github.com/sabot-stream/sabot/objstore/mem"
 )
 
 // Application measures how much an edit or a migration delays the readers of an unrelated view.
@@ -26,6 +31,8 @@ type Application struct {
 	Rows     int    `default:"3000000" help:"Rows of the tables that the views read."`
 	Views    int    `default:"20" help:"Number of views."`
 	Rate     int    `default:"50" help:"Transactions per second."`
+	Reads    int    `help:"Instead of edits, measure this many warm reads of each kind. PostgreSQL must run on this machine." placeholder:"N"`
+	Profile  string `help:"File for the CPU profile of the server of --reads."`
 	JSON     bool   `help:"Print the figures as JSON."`
 }
 
@@ -55,10 +62,13 @@ func applicationQuery(i int) string {
 }
 
 // Bench prints the figures of each operation. It fails if a view ends with other rows than its query
-// has in PostgreSQL.
-func (o Application) Bench(ctx context.Context, w io.Writer) (err error) {
+// has in PostgreSQL. program is as for lookups.Bench.
+func (o Application) Bench(ctx context.Context, program []string, w io.Writer) (err error) {
 	if o.Rows < 3 || o.Views < 1 || o.Rate < 1 {
 		return errors.New("--rows must be at least 3, and --views and --rate at least 1")
+	}
+	if o.Reads > 0 && (o.Rows < 3000 || o.Views < 4) {
+		return errors.New("with --reads, --rows must be at least 3000, and --views at least 4")
 	}
 	database, drop, err := createDatabase(ctx, o.Postgres)
 	if err != nil {
@@ -74,15 +84,24 @@ func (o Application) Bench(ctx context.Context, w io.Writer) (err error) {
 		script += fmt.Sprintf("\nCREATE MATERIALIZED VIEW v%d AS %s;", i, applicationQuery(i))
 		a.queries = append(a.queries, applicationQuery(i))
 	}
-	j, err := loadJob(ctx, script, database, modelOfS3())
+	dir, err := os.MkdirTemp("", "sabot-app-")
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
+	store, folder := objstore.Bucket(mem.New()), filepath.Join(dir, "bucket")
+	if o.Reads > 0 { // The server is another process.
+		script += "\nCREATE MATERIALIZED VIEW small AS " + smallQuery
+		if store, err = file.Open(folder, file.Options{}); err != nil {
+			return err
+		}
+	}
+	defer store.Close()
+	j, err := loadJobInto(ctx, store, script, database, modelOfS3())
 	if err != nil {
 		return fmt.Errorf("start the job: %w", err)
 	}
-	// By default, a job on S3 has a disk cache.
-	if j.cacheDir, err = os.MkdirTemp("", "sabot-app-"); err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, os.RemoveAll(j.cacheDir)) }()
+	j.cacheDir = filepath.Join(dir, "cache") // By default, a job on S3 has a disk cache.
 	stop, err := j.runContinuously(ctx)
 	if err != nil {
 		return err
@@ -92,6 +111,9 @@ func (o Application) Bench(ctx context.Context, w io.Writer) (err error) {
 	defer a.db.Close()
 	if _, err := writeAndRead(ctx, database, a.db, 0, 1); err != nil { // waits for the start
 		return err
+	}
+	if o.Reads > 0 {
+		return errors.Join(a.measureReads(ctx, folder, program, w), a.verify(ctx))
 	}
 	for _, op := range a.operations() {
 		if err := a.measure(ctx, w, op); err != nil {
@@ -201,6 +223,41 @@ func (a *application) measure(ctx context.Context, w io.Writer, op operation) er
 		report.Print(w, a.JSON, op.name+": median fresh read", "ms", report.Median(fresh)),
 		report.Print(w, a.JSON, op.name+": slowest fresh read", "ms", slices.Max(fresh)),
 		report.Print(w, a.JSON, op.name+": failed plain reads", "reads", failed))
+}
+
+const smallQuery = "SELECT product % 20 AS k, sum(cents) AS n FROM items GROUP BY 1"
+
+// measureReads compares reads with PostgreSQL, first without and then beside the transactions.
+func (a *application) measureReads(ctx context.Context, bucket string, program []string, w io.Writer) error {
+	copies := "CREATE SCHEMA bench"
+	for name, query := range map[string]string{"v1": a.queries[1], "v3": a.queries[3], "small": smallQuery} {
+		copies += fmt.Sprintf("; CREATE TABLE bench.%s AS %s; ALTER TABLE bench.%[1]s ADD PRIMARY KEY (k); "+
+			"ANALYZE bench.%[1]s", name, query)
+	}
+	if err := execute(ctx, a.database, copies); err != nil {
+		return err
+	}
+	reads := lookups.Reads{Label: "idle", Postgres: a.database, Bucket: bucket, Network: modelOfS3(), Count: a.Reads,
+		Program: program, Profile: a.Profile, JSON: a.JSON}
+	reads.Queries = []lookups.Query{
+		{Name: "by key", SQL: "SELECT k, n FROM bench.v3 WHERE k = $1", Rows: 1},
+		{Name: "small view", SQL: "SELECT k, n FROM bench.small ORDER BY k", Rows: 20},
+		{Name: "filter", SQL: "SELECT k, n FROM bench.v1 WHERE n > 0 AND k <> $1 ORDER BY n, k LIMIT 10", Rows: 10},
+		{Name: "join", SQL: "SELECT a.n, b.n FROM bench.v3 a LEFT JOIN bench.v1 b ON b.k = a.k WHERE a.k = $1", Rows: 1},
+	}
+	for k := 3; k < min(a.orders, 10_000); k += 20 {
+		reads.Keys = append(reads.Keys, k)
+	}
+	if err := reads.Bench(ctx, w); err != nil {
+		return err
+	}
+	var isOver atomic.Bool
+	var writes errgroup.Group
+	writes.Go(func() error { return a.transact(ctx, &isOver) })
+	reads.Label = "with writes"
+	err := reads.Bench(ctx, w)
+	isOver.Store(true)
+	return errors.Join(err, writes.Wait())
 }
 
 // transact changes random orders with one of their items.

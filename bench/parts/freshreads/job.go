@@ -34,14 +34,18 @@ type job struct {
 	cacheDir string // empty: no disk cache
 }
 
-// shared makes a bucket in memory need a lease, like S3.
+// shared makes a local bucket need a lease, like S3.
 type shared struct{ objstore.Bucket }
 
 func (shared) Limits() objstore.Limits { return objstore.Limits{} }
 
 // loadJob runs the job until it has copied its tables.
 func loadJob(ctx context.Context, script, database string, model fault.Model) (*job, error) {
-	j := &job{script: script, database: database, bucket: fault.NewNetwork(model).Bucket(shared{mem.New()})}
+	return loadJobInto(ctx, mem.New(), script, database, model)
+}
+
+func loadJobInto(ctx context.Context, store objstore.Bucket, script, database string, model fault.Model) (*job, error) {
+	j := &job{script: script, database: database, bucket: fault.NewNetwork(model).Bucket(shared{store})}
 	o := j.options()
 	o.UntilIdle = true
 	_, err := run.Run(ctx, j.build(), o)

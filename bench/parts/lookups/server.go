@@ -23,6 +23,8 @@ import (
 	"github.com/sabot-stream/sabot/internal/sql/server"
 	"github.com/sabot-stream/sabot/internal/sql/session"
 	"github.com/sabot-stream/sabot/internal/storage/metered"
+	"github.com/sabot-stream/sabot/internal/testutil/fault"
+	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/file"
 )
 
@@ -30,7 +32,10 @@ import (
 const memory = 512 << 20
 
 // request is the argument of the child process.
-type request struct{ Bucket, Profile string }
+type request struct {
+	Bucket, Profile string
+	Network         *fault.Model // between the server and the bucket; may be nil
+}
 
 // Serve is the entry point of the child process. It serves the bucket of the JSON request in arg until
 // in ends. It writes its address to w, and then its usage for each line of in.
@@ -44,7 +49,11 @@ func Serve(ctx context.Context, arg string, in io.Reader, w io.Writer) error {
 		return err
 	}
 	var requests atomic.Int64
-	bucket := metered.Wrap(folder, clock.Real(), func(metered.Call) { requests.Add(1) }, nil)
+	bucket := objstore.Bucket(folder)
+	if r.Network != nil {
+		bucket = fault.NewNetwork(*r.Network).Bucket(bucket)
+	}
+	bucket = metered.Wrap(bucket, clock.Real(), func(metered.Call) { requests.Add(1) }, nil)
 	heap, shared := server.LimitProcess(memory)
 	db := session.Open(session.Options{Bucket: bucket, Memory: memory, Shared: shared, Timeout: time.Hour})
 	defer db.Close()
