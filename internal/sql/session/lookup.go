@@ -139,7 +139,7 @@ func (r *lookupRun) resolve() error {
 	r.views = nil
 	for _, t := range r.shape.tables {
 		mirror, _, _ := declared.SplitMirrored(t.Name)
-		if _, isSystem, _ := r.systemTable(t.Name); isSystem || r.db.mirrors[mirror] != nil {
+		if isSystemName(t.Name) || r.db.mirrors[mirror] != nil {
 			return nil
 		}
 		found, err := r.findToRead(r.ctx, t.Name)

@@ -99,6 +99,15 @@ func refusing(format string, args ...any) binder.SystemFunction {
 // ReturnsSet implements binder.SystemCatalog.
 func (*snapshot) ReturnsSet(name string) bool { return pgcatalog.ReturnsSet(name) }
 
+// isSystemName reports whether a name belongs to pg_catalog or information_schema.
+func isSystemName(name []parser.Ident) bool {
+	if len(name) == 1 {
+		return pgcatalog.Has("pg_catalog", name[0].Normalized())
+	}
+	schema := name[len(name)-2].Normalized()
+	return schema == "pg_catalog" || schema == "information_schema"
+}
+
 // systemTable returns a table of pg_catalog or information_schema, if the name is one.
 func (s *snapshot) systemTable(name []parser.Ident) (entry binder.Entry, found bool, err error) {
 	schema, table := "pg_catalog", name[len(name)-1].Normalized()
@@ -106,7 +115,7 @@ func (s *snapshot) systemTable(name []parser.Ident) (entry binder.Entry, found b
 		schema = name[len(name)-2].Normalized()
 	}
 	if !pgcatalog.Has(schema, table) {
-		if len(name) > 1 && (schema == "pg_catalog" || schema == "information_schema") {
+		if isSystemName(name) {
 			return entry, true, problem(sqlstate.UndefinedTable, "there is no table or view %s.%s", schema, table)
 		}
 		return entry, false, nil
