@@ -61,7 +61,7 @@ func (l *Lowering) cast(c *Cast) plan.Expr {
 			unit = "microsecond"
 		}
 		return plan.Cast(plan.Call("date_trunc", unit, value), types.Interval)
-	case slices.ContainsFunc(t.Children, (*TypeName).hasConstraints) && mayHaveElements(value):
+	case t.ConstrainsElements() && mayHaveElements(value):
 		l.check(t, errors.New("only a literal or array[...] can be cast to elements of a domain with constraints: "+
 			"use its base type"))
 	case name == "array" && len(t.Children) == 1 && (value.Op == plan.OpCol || len(value.Args) > 0) &&
@@ -85,6 +85,11 @@ func (t *TypeName) hasConstraints() bool {
 		_, rounds := d.base.precision()
 		return d.notNull || d.checks != nil || rounds || d.base.Length() > 0 || d.base.hasConstraints()
 	}
+	return t.ConstrainsElements()
+}
+
+// ConstrainsElements reports whether t is a nested type that contains such a domain. Fit ignores it.
+func (t *TypeName) ConstrainsElements() bool {
 	return slices.ContainsFunc(t.Children, (*TypeName).hasConstraints)
 }
 

@@ -63,6 +63,10 @@ func (b *Binder) Insert(q *parser.Query, t Target) (r Relation, err error) {
 			value = b.defaultOf(t, c)
 		}
 		if c < len(t.Declared) {
+			if t.Declared[c].ConstrainsElements() {
+				b.fail(q, sqlstate.Unsupported, "the constraints of a domain cannot be checked for the elements of the "+
+					"column %q: declare it with the domain's base type", f.Name)
+			}
 			value = b.sameType(value, t.Declared[c].Fit(value))
 		}
 		if c < len(t.NotNull) && t.NotNull[c] {

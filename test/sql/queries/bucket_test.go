@@ -289,3 +289,12 @@ func TestJobsInTheCatalogAndTheSearchPath(t *testing.T) {
 		}
 	}
 }
+
+func TestInsertRefusesElementsOfADomain(t *testing.T) {
+	const script = "create domain pos as int check (value > 0); create table t (a %s[]); insert into t values ('{0}')"
+	for element, want := range map[string]string{"pos": "base type", "int": "<nil>"} {
+		if _, err := askBucket(t, mem.New(), fmt.Sprintf(script, element)); !strings.Contains(fmt.Sprint(err), want) {
+			t.Errorf("with %s: got %v, want %s", element, err, want)
+		}
+	}
+}
