@@ -102,6 +102,10 @@ func (m *merger) storedNames(n, s *plan.Node) map[string]string {
 	if !m.isReusable(s) {
 		return nil
 	}
+	// After two columns have exchanged their names, each seems to be stored in the other's place.
+	if m.misnamed.has(s) && (n.View.Name != s.View.Name || n.View.Statement != s.View.Statement) {
+		return nil
+	}
 	names := map[string]string{}
 	if n.View.Statement != "" && n.View.Statement == s.View.Statement {
 		was := s.View.Visible()

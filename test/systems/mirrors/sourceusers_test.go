@@ -20,6 +20,34 @@ func TestDDLOfSourceUsers(t *testing.T) {
 	t.Run("advice", func(t *testing.T) { testAdviceAboutDefinitions(t, server) })
 }
 
+// Until the tables have been copied again, readers must get the earlier rows.
+func TestExchangedNamesExchangeNoValues(t *testing.T) {
+	server := servertest.StartPostgres(t) // An open transaction holds up all of its snapshots.
+	t.Parallel()
+	for _, migration := range []string{
+		"alter table p rename a to x; alter table p rename b to a; alter table p rename x to b",
+		"alter table p rename to x; alter table q rename to p; alter table x rename to q",
+	} {
+		r := newTwins(t, server, `create table p (id int primary key, a int, b int); insert into p values (1, 10, 20);
+			create table q (like p including all); insert into q values (1, 30, 40)`)
+		r.create("select a, b from p", "select a, b from q", "select a as n from p", "select b as n from p")
+		r.run()
+		r.start()
+		open := r.from.For(t)
+		open.Exec("begin", "select txid_current()")
+		r.from.Exec(migration)
+		r.awaitPhrase("select view_state from sabot_views where name = 'v0'", "building")
+		for range 3 {
+			r.expect("set max_staleness = 0; table meters.script", "2")
+			r.expect("select * from meters.v0, meters.v1, meters.v2, meters.v3", "10,20,30,40,10,20")
+		}
+		open.Exec("commit")
+		r.from.Exec("update p set a = a + 1")
+		r.awaitEqual()
+		r.job.Kill()
+	}
+}
+
 // awaitPhrase waits until the rows or the error of a query contain a phrase.
 func (r *twins) awaitPhrase(query, phrase string) {
 	r.T.Helper()
