@@ -59,7 +59,7 @@ func (c *TypeCache) Age() {
 	c.older, c.recent = c.recent, nil
 }
 
-// derive is like kind.Bind.
+// derive returns the type of a node, from the cache if possible.
 func (c *TypeCache) derive(kind operator.Kind, n *plan.Node, in []operator.RowType) (operator.RowType, error) {
 	if c == nil || n.Kind != plan.KindProject {
 		return kind.Bind(n, in)
