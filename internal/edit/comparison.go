@@ -97,7 +97,7 @@ func compare(manifest *pb.Manifest, storedPlan *plan.Plan, next *planner.Graph, 
 		return s.Source != nil && c.provider(s) != nil && !keepsTimes(s, c.provider(s))
 	})
 	c.inexact = stored.downstreamOf(func(s *plan.Node) bool { return s.Inexact })
-	c.misnamed = stored.downstreamOf(func(s *plan.Node) bool { return hasLostName(s, storedPlan, next.Plan) })
+	c.misnamed = stored.downstreamOf(func(s *plan.Node) bool { return storedPlan.HasLostName(s, next.Plan) })
 	c.readsStream = stored.downstreamOf(isStream)
 	failing := map[string]bool{}
 	for _, o := range manifest.Operators {
@@ -106,22 +106,6 @@ func compare(manifest *pb.Manifest, storedPlan *plan.Plan, next *planner.Graph, 
 	isCaptured := stored.downstreamOf(capturesTable)
 	c.hasFailures = stored.downstreamOf(func(s *plan.Node) bool { return failing[s.Name] && isCaptured.has(s) })
 	return c, nil
-}
-
-// hasLostName reports whether a node reads a mirrored table that has passed its name, or the name
-// of a column, to another one. Digests go by these names.
-func hasLostName(s *plan.Node, stored, next *plan.Plan) bool {
-	if s.Source == nil || s.Mirror == nil || s.Mirror.Role != plan.MirrorQuery {
-		return false
-	}
-	was, _ := stored.MirrorOf(s.Mirror.Name).Table(s.Mirror.Schema, s.Mirror.Table)
-	is, _ := next.MirrorOf(s.Mirror.Name).Table(s.Mirror.Schema, s.Mirror.Table)
-	for i, id := range is.ColumnIDs {
-		if k := slices.Index(was.Columns, is.Columns[i]); k >= 0 && k < len(was.ColumnIDs) && was.ColumnIDs[k] != id {
-			return true
-		}
-	}
-	return was.ID != is.ID
 }
 
 func (c *comparison) setFacts(facts Facts) {

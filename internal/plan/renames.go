@@ -221,3 +221,25 @@ func (t MirrorTable) ColumnsIn(e Edition, current []string) []string {
 	}
 	return names
 }
+
+// HasLostName reports whether a node of p reads a mirrored table, and a rename has since given the
+// name of that table, or of a column in use, to another one. The statements that follow the rename
+// would find the wrong values under that name in the stored rows.
+func (p *Plan) HasLostName(n *Node, next *Plan) bool {
+	if n.Source == nil || n.Mirror == nil || n.Mirror.Role != MirrorQuery {
+		return false
+	}
+	m := p.MirrorOf(n.Mirror.Name)
+	was, _ := m.Table(n.Mirror.Schema, n.Mirror.Table)
+	is, _ := next.MirrorOf(m.Name).Table(n.Mirror.Schema, n.Mirror.Table)
+	if was.ID != is.ID {
+		return is.ID != "" && slices.ContainsFunc(m.Tables, func(t MirrorTable) bool { return t.ID == is.ID })
+	}
+	for i, id := range is.ColumnIDs {
+		k := slices.Index(was.ColumnIDs, id)
+		if k >= 0 && was.Columns[k] != is.Columns[i] && n.ColumnIndex(is.Columns[i]) >= 0 {
+			return true
+		}
+	}
+	return false
+}

@@ -200,6 +200,18 @@ func (a *analysis) findChangedColumns() (all []*pb.Rejection) {
 	return all
 }
 
+// findLostNames returns a rejection for each source whose stored rows no longer belong to their
+// names. Its reader would notice too, but a view might have been built from these rows by then.
+func (a *analysis) findLostNames() (all []*pb.Rejection) {
+	for _, source := range a.input.Sources {
+		if was, _ := a.continuedCapture(source); was != nil && a.facts.Stored.HasLostName(was, a.Plan) {
+			text := fmt.Sprintf("a rename has replaced table %q or one of its columns", source.Node.TableName())
+			all = append(all, checkpoint.NewRejection(was.Name, pb.Rejection_CHANGED_TABLE, text))
+		}
+	}
+	return all
+}
+
 // findRelabeledColumns returns a rejection for each column in use whose enum has lost a label, in the
 // tables that have a retyped column. A reader reports only one column, and the statements over the
 // others would compare new values with the old labels.

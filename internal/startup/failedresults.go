@@ -119,7 +119,7 @@ func (a *analysis) rejectionsInFacts() []*pb.Rejection {
 		return a.clientSourceRejections()
 	}
 	found := slices.Concat(a.findDroppedColumns(), a.findChangedColumns(), a.findRelabeledColumns(),
-		a.findUnboundBuilds())
+		a.findLostNames(), a.findUnboundBuilds())
 	if a.resumed.Build.GetStarts() >= checkpoint.MaxCrashes && a.intent.Rebuild == nil {
 		found = append(found, checkpoint.CrashLoop())
 	}
