@@ -67,26 +67,29 @@ func shapeOfLookup(source string, q *parser.Query) *lookupShape {
 	}
 	shape := &lookupShape{last: -1, rest: map[*parser.Select]parser.Expr{}}
 	var selects []*parser.Select
-	parameters, readsOtherInput := 0, false
+	parameters, isUnsuitable := 0, false
 	_ = parser.Walk(q, func(node parser.Statement, _ int) error { // the visitor never fails
 		switch n := node.(type) {
 		case *parser.Query:
-			readsOtherInput = readsOtherInput || n.With != nil
+			isUnsuitable = isUnsuitable || n.With != nil
 		case *parser.FileRef:
-			readsOtherInput = true
+			isUnsuitable = true
 		case *parser.TableRef:
-			readsOtherInput = readsOtherInput || n.AsOf != nil
+			isUnsuitable = isUnsuitable || n.AsOf != nil
 			shape.tables = append(shape.tables, n)
 		case *parser.Select:
 			selects = append(selects, n)
+			for _, key := range n.GroupBy { // The binder matches these subqueries by their text.
+				isUnsuitable = isUnsuitable || parser.NodesOf[*parser.Subquery](key) != nil
+			}
 		case *parser.Parameter:
-			readsOtherInput = readsOtherInput || n.Number < 1
+			isUnsuitable = isUnsuitable || n.Number < 1
 			shape.last = max(shape.last, n.Number-1)
 			parameters++
 		}
 		return nil
 	})
-	if readsOtherInput || len(shape.tables) == 0 || len(shape.tables) > maxKeptViews {
+	if isUnsuitable || len(shape.tables) == 0 || len(shape.tables) > maxKeptViews {
 		return nil
 	}
 	var variables []parser.Expr

@@ -317,6 +317,11 @@ func (r *lookupRun) plan(q *parser.Query) (_ *lookupPlan, err error) {
 	}
 	for i, in := range p.inputs {
 		r.noteEqualities(i, in)
+		for _, k := range in.comparisons {
+			if in.key == nil && r.shape.comparisons[k].followsFailure {
+				return p, nil
+			}
+		}
 	}
 	if !r.selectAll(p) { // These rows decide the order of the joins.
 		return nil, errNeedsBinder

@@ -204,6 +204,24 @@ func TestKeptPlanChangesNoResult(t *testing.T) {
 	}
 }
 
+func TestKeptPlanDistinguishesLiterals(t *testing.T) {
+	bucket := mem.New()
+	finishViews(t, bucket, "j", "create materialized view v as table t")
+	s := newFarServer(t, bucket)
+	for _, query := range []string{
+		"select n from j.v where s = %s",
+		"select %s c from j.v where n = 1",
+		"select count(*) from j.v group by n in (select n from j.v where s = 'a'), n in (select n from j.v where s = %s)",
+	} {
+		for _, literal := range []string{"'a'", "'a'", "'B'", "e'\\x42'", "''"} {
+			text := fmt.Sprintf(query, literal)
+			if got, want := s.ask(text), s.ask("with unused as (select 1) "+text); got != want {
+				t.Errorf("%s: got %q, want %q", text, got, want)
+			}
+		}
+	}
+}
+
 func TestKeptPlanFollowsWhatItDependsOn(t *testing.T) {
 	bucket := mem.New()
 	define := func(job, query string) { finishViews(t, bucket, job, "create materialized view v as "+query) }
