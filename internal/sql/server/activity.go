@@ -14,8 +14,9 @@ const maxActivityText = 1024
 // noteActive records that the connection has begun to work on a statement.
 func (c *connection) noteActive(query string) {
 	if len(query) > maxActivityText {
-		query = strings.Clone(strings.ToValidUTF8(query[:maxActivityText], ""))
+		query = strings.Clone(query[:maxActivityText])
 	}
+	query = strings.ToValidUTF8(query, "?") // It has not been parsed yet.
 	now := clock.Real().Now()
 	c.activityMu.Lock()
 	defer c.activityMu.Unlock()
