@@ -60,6 +60,7 @@ type cachedJob struct {
 	lastRead time.Time // by Recent
 	waiting  int       // calls of Next
 	news     *news
+	outage   error // the first failure of a poll since the last successful request
 }
 
 // request identifies a request for a manifest. Requests are numbered in the order in which they begin.
@@ -209,6 +210,7 @@ func (c *Cache) read(ctx context.Context, j *cachedJob, known *commit) (*commit,
 // new commits, it is unknown which is newer, so the result that arrives last is ignored.
 func (c *Cache) install(j *cachedJob, r request, known, found *commit) {
 	c.mu.Lock()
+	j.outage = nil
 	isNewer := j.latest == known && found != known
 	if isNewer {
 		j.latest = found

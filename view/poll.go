@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/base/clock"
 	"github.com/sabot-stream/sabot/objstate"
 )
@@ -66,6 +67,22 @@ func (c *Cache) Known(job string) *View {
 	return nil
 }
 
+// outageError gives an outage an identity, even if its cause is that of an earlier one.
+type outageError struct{ error }
+
+func (e *outageError) Unwrap() error { return e.error }
+
+// Outage returns an error while the polls of a job fail, and otherwise nil. The errors of one
+// outage are equal.
+func (c *Cache) Outage(job string) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if j := c.jobs[job]; j != nil {
+		return j.outage
+	}
+	return nil
+}
+
 // Settle waits until Recent returns the commits of a job that this cache has seen so far, in every
 // process. It fails only if ctx ends.
 func (c *Cache) Settle(ctx context.Context, job string) error {
@@ -99,8 +116,8 @@ func (j *cachedJob) announce(err error) {
 var errCacheClosed = errors.New("the cache is closed")
 
 // Next waits until a job has a newer commit than seen, which must be a result of Newest, Recent or
-// Next, and returns the newest known commit. If a poll fails meanwhile, it returns that error, and
-// may be called again. If the job has been removed, the error wraps objstore.ErrNotFound.
+// Next, and returns the newest known commit. If a poll fails meanwhile, it returns the error of Outage,
+// and may be called again. If the job has been removed, the error wraps objstore.ErrNotFound.
 func (c *Cache) Next(ctx context.Context, seen *View) (_ *View, err error) {
 	j, _ := c.enter(seen.store.Paths.Job())
 	defer c.leave(j)
@@ -144,7 +161,10 @@ func (c *Cache) startPolls(j *cachedJob) {
 			last = clock.Real().Now()
 			if err := c.poll(j); err != nil {
 				c.mu.Lock()
-				j.announce(err)
+				if j.outage == nil || base.KindOf(err) != base.KindOf(j.outage) {
+					j.outage = &outageError{err}
+				}
+				j.announce(j.outage)
 				c.mu.Unlock()
 			}
 		}

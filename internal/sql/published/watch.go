@@ -43,7 +43,7 @@ type Watch struct {
 	groups   map[groupID]*group
 	ahead    map[*sleeper]*view.View // with their commits, which follow at
 	sleepers int                     // in groups
-	outage   error                   // of the polls since the last commit
+	outage   error                   // the last one that has been reported
 }
 
 // group has the sleepers that limit the same columns of a view to constants.
@@ -62,7 +62,6 @@ type sleeper struct {
 	// Watch.mu guards these.
 	isListed  bool // in the groups
 	unchanged *view.View
-	err       error
 }
 
 // interest is the result of Subset.equalities.
@@ -117,37 +116,44 @@ func permanent(err error) error {
 	return err
 }
 
-// Wait sleeps until some rows may differ from those in a commit of the cache, or until ctx ends. It
-// returns the last commit up to which they have not changed. It also returns, with the error, if the
-// polls of the job begin to fail. Meanwhile, it calls keepAlive twice a minute, and returns if that
-// reports false.
+// Wait sleeps until some rows may differ from those in a commit of the cache, until an outage begins,
+// or until ctx ends. It returns the last commit up to which the rows have not changed. It calls
+// keepAlive before it sleeps and then twice a minute, and returns if that reports false.
 func (w *Watch) Wait(ctx context.Context, commit *view.View, subsets []*Subset, keepAlive func() bool) (
-	unchanged *view.View, _ error) {
+	unchanged *view.View) {
 	s := &sleeper{woken: make(chan struct{}), unchanged: commit}
 	for _, subset := range subsets {
 		m, err := commit.Find(subset.View)
 		if err != nil {
-			return commit, err
+			return commit // The subscriber gets the same error.
 		}
 		columns, keys := subset.equalities(m)
 		s.interests = append(s.interests, interest{groupID{m.Name, fmt.Sprint(columns)}, columns, keys})
 	}
+	if !w.add(s, commit) {
+		return commit
+	}
+	for keepAlive() && s.sleep(ctx) {
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.remove(s)
+	return s.unchanged
+}
+
+// add registers a sleeper, and reports false if there already is news for it.
+func (w *Watch) add(s *sleeper, commit *view.View) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	switch known := w.cache.Known(w.job); {
 	case permanent(w.outage) != nil, known != nil && known != commit:
-		return commit, nil
+		return false
 	case commit == w.at && known != nil: // So the examination of the next commit has not begun.
 		w.list(s)
 	default:
 		w.ahead[s] = commit
 	}
-	w.mu.Unlock()
-	for s.sleep(ctx) && keepAlive() {
-	}
-	w.mu.Lock()
-	w.remove(s)
-	return s.unchanged, s.err
+	return true
 }
 
 const keepAliveInterval = 30 * time.Second
@@ -208,16 +214,15 @@ func (w *Watch) remove(s *sleeper) {
 }
 
 // wake requires the lock.
-func (w *Watch) wake(s *sleeper, err error) {
+func (w *Watch) wake(s *sleeper) {
 	w.remove(s)
-	s.err = err
 	close(s.woken)
 }
 
-func (w *Watch) wakeGroup(g *group, err error) {
+func (w *Watch) wakeGroup(g *group) {
 	for _, sleepers := range g.byKey {
 		for s := range sleepers {
-			w.wake(s, err)
+			w.wake(s)
 		}
 	}
 }
@@ -235,19 +240,19 @@ func (w *Watch) run(ctx context.Context, at *view.View) {
 	}
 }
 
-// report passes the first error of an outage to all sleepers.
+// report wakes all sleepers when an outage begins.
 func (w *Watch) report(err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.outage != nil && permanent(err) == nil {
+	if errors.Is(err, w.outage) {
 		return
 	}
 	w.outage = err
 	for _, g := range w.groups {
-		w.wakeGroup(g, err)
+		w.wakeGroup(g)
 	}
 	for s := range w.ahead {
-		w.wake(s, err)
+		w.wake(s)
 	}
 }
 
@@ -285,13 +290,12 @@ func (w *Watch) advance(ctx context.Context, old, next *view.View) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.at = next
-	w.outage = nil
 	for s, commit := range w.ahead {
 		if commit == next {
 			delete(w.ahead, s)
 			w.list(s)
 		} else {
-			w.wake(s, nil)
+			w.wake(s)
 		}
 	}
 }
@@ -301,14 +305,14 @@ func (w *Watch) wakeAffected(e *examination) {
 	defer w.mu.Unlock()
 	for g, sums := range e.sums {
 		if e.isUnknown || (g.columns == nil && e.hasChanged) {
-			w.wakeGroup(g, nil)
+			w.wakeGroup(g)
 		}
 		for key, sum := range sums {
 			if sum == 0 && !e.isLogged { // With a history, a subscriber also gets a change that was undone.
 				continue
 			}
 			for s := range g.byKey[key] {
-				w.wake(s, nil)
+				w.wake(s)
 			}
 		}
 	}

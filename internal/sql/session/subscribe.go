@@ -66,9 +66,10 @@ type subscription struct {
 	cached   *view.View     // the commit that the follower has begun with; likewise
 	flow     *inline.Flow
 	columns  []Column
-	changes  *bag // of the result since the last commit
-	isDirty  bool // the flow has taken a step since then
-	hasBegun bool // out has the columns
+	changes  *bag  // of the result since the last commit
+	isDirty  bool  // the flow has taken a step since then
+	hasBegun bool  // out has the columns
+	outage   error // the last one of which the client has been warned
 }
 
 // subscribedView is an input of a subscription.
@@ -166,7 +167,7 @@ func (s *subscription) run(ctx context.Context, n *parser.Subscribe) error {
 		})
 		// A view may be unreadable for a while, as may the bucket.
 		if caughtUp || (base.KindOf(err) == base.Retry && !errors.Is(err, view.ErrStale)) {
-			if err = s.out.Idle(); err == nil {
+			if err = s.idle(); err == nil {
 				err = s.wait(ctx, watch, caughtUp)
 			}
 		}
@@ -174,6 +175,15 @@ func (s *subscription) run(ctx context.Context, n *parser.Subscribe) error {
 			return err
 		}
 	}
+}
+
+// idle warns of a new outage, and lets the output flush.
+func (s *subscription) idle() error {
+	if outage := s.db.cache.Outage(s.job); outage != nil && !errors.Is(outage, s.outage) && s.Warn != nil {
+		s.outage = outage
+		s.Warn(s.withhold(fmt.Sprintf("the changes of job %s are delayed until its bucket can be read", s.job), outage))
+	}
+	return s.out.Idle()
 }
 
 const retryInterval = 250 * time.Millisecond
@@ -212,10 +222,7 @@ func (s *subscription) sleep(ctx context.Context, watch *published.Watch, commit
 	}
 	ctx, cancel := context.WithTimeout(ctx, longest)
 	defer cancel()
-	commit, outage := watch.Wait(ctx, commit, subsets, func() bool { return s.out.Idle() == nil })
-	if outage != nil && watch.Err() == nil && s.Warn != nil {
-		s.Warn(s.withhold(fmt.Sprintf("the changes of job %s are delayed until its bucket can be read", s.job), outage))
-	}
+	commit = watch.Wait(ctx, commit, subsets, func() bool { return s.idle() == nil })
 	for _, v := range s.views {
 		m, err := commit.Find(v.Name)
 		if err != nil {

@@ -326,9 +326,12 @@ func TestSubscriberSleepsThroughOtherChanges(t *testing.T) {
 			if progress := other.next(); progress != checkpoint {
 				t.Errorf("%s: the other subscriber has advanced to %s, want %s", name, progress, checkpoint)
 			}
-			s.bucket.isDown.Store(true)
-			if warning := <-other.warnings; !strings.Contains(warning, "delayed") {
-				t.Errorf("during an outage: got %q", warning)
+			for _, isDown := range []bool{true, false, true} {
+				s.bucket.isDown.Store(isDown)
+				time.Sleep(time.Second)
+			}
+			if n := len(other.warnings); n != 2 || !strings.Contains(<-other.warnings, "delayed") {
+				t.Errorf("two outages have caused %d warnings, want two about delays", n)
 			}
 		})
 	}
