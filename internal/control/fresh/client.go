@@ -164,7 +164,11 @@ func (c *Client) syncOnce(ctx context.Context, name string, o Options, followers
 	// The usual sync begins without a request to the bucket. If the job has become a follower since
 	// the last one, the loop below notices that.
 	if r.Commit == nil || isRecent || last.follows {
-		if r.Commit, err = c.cache.Recent(ctx, name); err != nil {
+		find := c.cache.Newest
+		if isRecent {
+			find = c.cache.Recent
+		}
+		if r.Commit, err = find(ctx, name); err != nil {
 			return Result{}, err
 		}
 		if isRecent && last.Stale == nil && Completed(last.Commit.Manifest()).isCoveredBy(r.Commit.Manifest()) {

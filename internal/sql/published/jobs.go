@@ -32,6 +32,9 @@ type Jobs struct {
 	Pins   *Pins           // replaces the newest commits; may be nil
 	Grants Grants          // hides all other views
 
+	// NeedsNewest makes the statement see even the commits that view.Cache.Recent may lack.
+	NeedsNewest bool
+
 	opened map[string]*view.View // nil for a job that does not exist
 	fixed  map[string]bool       // see Fix
 
@@ -107,7 +110,11 @@ func (j *Jobs) open(ctx context.Context, job string) (*view.View, error) {
 			return v, nil
 		}
 	}
-	v, err := j.Cache.Recent(ctx, job)
+	find := j.Cache.Recent
+	if j.NeedsNewest {
+		find = j.Cache.Newest
+	}
+	v, err := find(ctx, job)
 	if err != nil && !errors.Is(err, objstore.ErrNotFound) {
 		return nil, err
 	}
@@ -169,14 +176,3 @@ func (j *Jobs) InUse() bool {
 
 // Reset forgets the commits. Later calls see newer commits.
 func (j *Jobs) Reset() { j.opened, j.fixed = nil, nil }
-
-// Renew is like Reset after a job has deleted a commit. The cache may not know its successor yet.
-func (j *Jobs) Renew(ctx context.Context) error {
-	defer j.Reset()
-	for job := range j.opened {
-		if _, err := j.Cache.Newest(ctx, job); err != nil && !errors.Is(err, objstore.ErrNotFound) {
-			return err
-		}
-	}
-	return nil
-}

@@ -257,6 +257,10 @@ type execution struct {
 func (s *Session) begin(st Statement) *execution {
 	jobs := s.db.jobs()
 	jobs.Grants = s.grants
+	// A fresh read must also find a job or a view that has only just been created.
+	_, isRefresh := st.Tree.(*parser.Refresh)
+	staleness, isBounded := s.Settings.MaxStaleness()
+	jobs.NeedsNewest = isRefresh || (isBounded && staleness < view.RecentAge)
 	if s.pinned != nil {
 		jobs.Pins = s.pinned.commits
 	}

@@ -95,12 +95,21 @@ func (x *execution) admit() error {
 	}
 	x.dropDatabaseNames()
 	x.scope.types.Resolve(x.Tree)
-	for _, ref := range parser.NodesOf[*parser.FileRef](x.Tree) {
-		grant, err := x.access.grant(ref.URL)
-		if err != nil {
-			return x.at(ref, err)
+	err := parser.Walk(x.Tree, func(node parser.Statement, _ int) error {
+		switch n := node.(type) {
+		case *parser.TableRef: // The time or the savepoint may be more recent than the last poll.
+			x.jobs.NeedsNewest = x.jobs.NeedsNewest || n.AsOf != nil
+		case *parser.FileRef:
+			grant, err := x.access.grant(n.URL)
+			if err != nil {
+				return x.at(n, err)
+			}
+			x.files[n] = grant
 		}
-		x.files[ref] = grant
+		return nil
+	})
+	if err != nil {
+		return err
 	}
 	return x.checkVariables()
 }
@@ -265,9 +274,8 @@ func (x *execution) runOnJobs(ctx context.Context, out Output) (tag string, err 
 		if held.released {
 			break
 		}
-		if err := x.jobs.Renew(ctx); err != nil {
-			return "", err
-		}
+		x.jobs.Reset()
+		x.jobs.NeedsNewest = true // The cache may still have the deleted commit.
 	}
 	return "", problem(sqlstate.SerializationFailure, "a job has deleted the commit that this statement was reading: "+
 		"run it again, or ask for fewer rows")

@@ -57,8 +57,7 @@ func changeColumns(query []Column) []Column {
 // has rows that the server cannot name. Each subscription has its own state.
 type subscription struct {
 	*execution
-	out     LiveOutput
-	attempt int // from 1
+	out LiveOutput
 
 	job      string
 	views    []*subscribedView
@@ -94,7 +93,7 @@ func (x *execution) subscribe(ctx context.Context, n *parser.Subscribe, out Outp
 			"use COPY (SUBSCRIBE ...) TO STDOUT")
 	}
 	for attempt := 1; ; attempt++ {
-		s := &subscription{execution: x, out: live, attempt: attempt}
+		s := &subscription{execution: x, out: live}
 		x.subscription, x.memory = s, x.budget()
 		clear(x.fetched)
 		x.failureChecks = nil
@@ -108,9 +107,7 @@ func (x *execution) subscribe(ctx context.Context, n *parser.Subscribe, out Outp
 			return problem(sqlstate.SerializationFailure, "job %s keeps deleting the commit that this statement "+
 				"is reading: run it again", s.job)
 		}
-		if _, err := x.db.cache.Newest(ctx, s.job); err != nil { // The cache may still have the deleted commit.
-			return err
-		}
+		x.jobs.NeedsNewest = true // The cache may still have the deleted commit.
 	}
 }
 
@@ -283,7 +280,7 @@ func (s *subscription) start(ctx context.Context, n *parser.Subscribe) error {
 	if err := s.openFlow(ctx, n.Query); err != nil {
 		return err
 	}
-	if n.After != nil && *n.After > checkpoint.WholeEpoch(s.jobs.Opened(s.job).Manifest()) && s.attempt == 1 {
+	if n.After != nil && *n.After > checkpoint.WholeEpoch(s.jobs.Opened(s.job).Manifest()) && !s.jobs.NeedsNewest {
 		return view.ErrStale // The client may come from a server that knows a newer commit.
 	}
 	catalog, err := s.jobs.Catalog(ctx, s.job)

@@ -179,6 +179,24 @@ func TestRefreshHoldsOnAnotherServer(t *testing.T) {
 	})
 }
 
+func TestFreshReadsAndThePastNeedNoPoll(t *testing.T) {
+	for setting, query := range map[string]string{
+		"0":  "select sum(n) from shop.thirds",
+		"-1": "select sum(n) from shop.thirds for system_time as of now()",
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			bucket := mem.New()
+			s := newFarServer(t, bucket)
+			s.ask("table shop.thirds")
+			finishShop(t, bucket, 3)
+			s.do("set max_staleness = " + setting)
+			if got := s.ask(query); got != "sum 3" {
+				t.Errorf("%s: got %q, want the rows of the new job", query, got)
+			}
+		})
+	}
+}
+
 func TestJoinsReadOnlyMatchingRows(t *testing.T) {
 	tier.Integration(t)
 	bank := newLedger(t, 5000, "create index on accounts (name); create index on sums (cents)")
