@@ -1,6 +1,7 @@
 package published
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -334,7 +335,9 @@ func (e *examination) run(ctx context.Context, oldCommit, newCommit *view.View, 
 	}()
 	old, errOld := oldCommit.Find(name)
 	m, errNew := newCommit.Find(name)
-	if errOld != nil || errNew != nil || !differOnlyInRows(old, m) {
+	// An edit of the job may have redefined a plain view that a subscriber has inlined.
+	isEdited := !bytes.Equal(oldCommit.Manifest().Plan, newCommit.Manifest().Plan)
+	if errOld != nil || errNew != nil || isEdited || !differOnlyInRows(old, m) {
 		e.isUnknown = true
 		return
 	}

@@ -60,6 +60,7 @@ type subscription struct {
 	out LiveOutput
 
 	job      string
+	inlined  inlinedQuery // zero if the query inlines nothing
 	views    []*subscribedView
 	follower *view.Follower // nil while the subscription waits
 	cached   *view.View     // the commit that the follower has begun with; likewise
@@ -98,11 +99,14 @@ func (x *execution) subscribe(ctx context.Context, n *parser.Subscribe, out Outp
 		clear(x.fetched)
 		x.failureChecks = nil
 		err := s.run(ctx, n)
-		switch {
+		switch missing, isMissing := errors.AsType[*view.MissingError](err); {
+		case isMissing:
+			return problem(outsideHistory, "view %s.%s has been renamed or dropped: subscribe again, without AFTER",
+				missing.Job, missing.Name)
 		case errors.Is(err, view.ErrNoHistory):
 			return problem(outsideHistory, "%v; subscribe without AFTER", err)
 		case !errors.Is(err, view.ErrStale):
-			return x.withoutHiddenViews(err)
+			return err
 		case attempt == maxAttempts:
 			return problem(sqlstate.SerializationFailure, "job %s keeps deleting the commit that this statement "+
 				"is reading: run it again", s.job)
@@ -202,7 +206,10 @@ func (s *subscription) wait(ctx context.Context, watch *published.Watch, caughtU
 		err = clock.Real().Sleep(ctx, retryInterval)
 	}
 	s.follow(cmp.Or(s.db.cache.Known(s.job), commit))
-	return cmp.Or(context.Cause(ctx), watch.Err(), err)
+	if err := cmp.Or(context.Cause(ctx), watch.Err(), err); err != nil {
+		return err
+	}
+	return s.withinTimeout(ctx, s.checkDefinitions)
 }
 
 // sleep waits for a change of the subscription's rows. It moves the cursors past the commits that
@@ -325,8 +332,7 @@ func (s *subscription) openFlow(ctx context.Context, q *parser.Query) error {
 	var b *binder.Binder
 	var query binder.Relation
 	err := s.locked(ctx, func() (err error) {
-		b = s.snapshot(ctx).binderFor(binder.Env{Parameters: s.Parameters, Zone: s.timeZone(), LiteralZone: s.Zone})
-		query, err = b.Query(q)
+		b, query, err = s.bind(ctx, q)
 		return err
 	})
 	switch {
