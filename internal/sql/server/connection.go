@@ -74,6 +74,8 @@ func (c *connection) terminate() {
 	c.terminated.Store(true)
 	c.interrupt(errTerminated)
 	_ = c.stream.SetReadDeadline(time.Unix(1, 0)) // a closed connection ends the read too
+	// A client that has stopped reading blocks the last messages. If it has left, Close has no effect.
+	time.AfterFunc(time.Second, func() { _ = c.stream.Close() })
 }
 
 // run handles messages until the client leaves or violates the protocol.

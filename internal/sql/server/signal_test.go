@@ -1,8 +1,14 @@
 package server
 
 import (
+	"errors"
 	"fmt"
+	"io"
+	"net"
 	"testing"
+	"time"
+
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 func TestUsersSignalTheirOwnConnections(t *testing.T) {
@@ -44,6 +50,19 @@ func TestOperatorSeesAndCancelsOtherSessions(t *testing.T) {
 	}
 	if err := <-done; stateOf(err) != "57014" {
 		t.Errorf("got %v, want a cancellation", err)
+	}
+}
+
+func TestTerminateBlockedWriter(t *testing.T) {
+	server, client := net.Pipe()
+	defer client.Close()
+	if err := server.SetWriteDeadline(time.Now().Add(tier.Timeout)); err != nil {
+		t.Fatal(err)
+	}
+	c := &connection{sender: &sender{stream: server}}
+	c.terminate()
+	if _, err := server.Write([]byte("unread")); !errors.Is(err, io.ErrClosedPipe) {
+		t.Errorf("the write has ended with %v, want a closed connection", err)
 	}
 }
 
