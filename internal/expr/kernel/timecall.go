@@ -164,6 +164,9 @@ var endOfDay = regexp.MustCompile(`[ T](24:00(:00)?|23:59:60)\b`)
 // time.
 func parseTimestampIn(s string, absent *calendar.Zone) (int64, bool) {
 	s = strings.TrimSpace(s)
+	if t, ok := types.ParseInfinity(s, types.InfiniteTime); ok { // ParseLenient would search for a zone of this name.
+		return t, true
+	}
 	t, zone, ok := calendar.ParseTimestampIn(s, absent)
 	if !ok {
 		t, zone, ok = calendar.ParseLenient(s, absent)
