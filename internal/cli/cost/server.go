@@ -8,6 +8,9 @@ const (
 	queryReads = 5
 	// pollsPerSecond is how often a server reads the manifest of a job that has subscribers.
 	pollsPerSecond = 4
+	// busyReads is the number of requests per second of a busy server, whose queries share its polls
+	// and its cache. It was measured with sabot-bench app --reads.
+	busyReads = 6
 )
 
 // Servers describes the SQL servers of a bucket. The zero value is none.
@@ -51,6 +54,9 @@ func (s Servers) requests() Item {
 	reads := s.Queries * queryReads
 	if s.Subscribed {
 		reads += s.Count * pollsPerSecond
+	}
+	if !s.Fresh {
+		reads = min(reads, max(1, s.Count)*busyReads)
 	}
 	return Item{"S3: requests of the SQL server", reads * month.Seconds() * readRequest}
 }

@@ -134,9 +134,9 @@ func TestSQLServer(t *testing.T) {
 	with, _ := j.Lambda() // an error would show as $0
 	without, _ := job(0).Lambda()
 	for name, x := range map[string][2]float64{
-		"Lambda":     {Total(with) - Total(without), 28.84 + 1.80 + 9.46},
-		"ECS":        {Total(j.ECS()) - Total(job(0).ECS()), 28.84 + 1.80 + 9.46},
-		"Kubernetes": {Total(j.Kubernetes()) - Total(job(0).Kubernetes()), 13.25 + 9.46},
+		"Lambda":     {Total(with) - Total(without), 28.84 + 1.80 + 6.31},
+		"ECS":        {Total(j.ECS()) - Total(job(0).ECS()), 28.84 + 1.80 + 6.31},
+		"Kubernetes": {Total(j.Kubernetes()) - Total(job(0).Kubernetes()), 13.25 + 6.31},
 	} {
 		if math.Abs(x[0]-x[1]) > 0.02 {
 			t.Errorf("the server adds $%.2f on %s, want $%.2f", x[0], name, x[1])
