@@ -7,6 +7,8 @@ import (
 	"math/rand/v2"
 	"reflect"
 	"testing"
+
+	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
 )
 
 // fill gives random values to about half of the fields, so the test covers any that a type gains.

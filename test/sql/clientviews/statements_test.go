@@ -9,6 +9,7 @@ import (
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/internal/sql/session"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/run"
 	"github.com/sabot-stream/sabot/sqljob"
 	"github.com/sabot-stream/sabot/view"
@@ -278,4 +279,16 @@ func TestEditorOfThePage(t *testing.T) {
 	}
 	s.connect().want("select count(*) from shop.v", "3")
 	s.connect().hasViews("v") // The job's own schema comes first, so no table can hide its views.
+}
+
+func TestAdvisedIndexEndsTheScan(t *testing.T) {
+	tier.Integration(t)
+	s := startShop(t, takesViews+ownView)
+	c := s.connect()
+	c.do("create materialized view shop.large as select id, n from orders, generate_series(1, 2000 * cents) n")
+	const query = "select id from shop.large where n = 50000"
+	const remedy = "CREATE INDEX ON shop.large (n)"
+	c.says(query, "run "+remedy)
+	c.do(remedy)
+	s.connect().want(query, "3")
 }
