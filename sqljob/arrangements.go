@@ -270,7 +270,7 @@ func (c *compiler) canProvide(source string, t *algebra.Table, columns ...string
 	// The reader would get the recorded types. These are outdated if the source has followed a
 	// migration while it only stood in for a twin.
 	recorded, err := schemacodec.Decode(c.EarlierInput(source).Columns.Schema)
-	if err != nil { // An edit has added the source, so it will be described anew.
+	if err != nil { // An edit has added the source, so it will be described again.
 		return true
 	}
 	return c.sources[t].isStoredIn(plan.StoredTable{Columns: recorded, Source: recorded}, columns, true)

@@ -97,7 +97,7 @@ type clientTree struct {
 	secret string // as from secrets.find, for a view
 }
 
-// parseClientStatement parses a text, unless the last compilation has done so.
+// parseClientStatement parses a statement, unless the last compilation has done so.
 func (c *compiler) parseClientStatement(src *source) (tree clientTree, err error) {
 	if earlier := c.script.clientTrees.Load(); earlier != nil {
 		tree = (*earlier)[src.text]

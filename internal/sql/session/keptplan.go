@@ -148,7 +148,7 @@ func (s *lookupShape) variablesOf(e parser.Expr) (variables []parser.Expr) {
 	return variables
 }
 
-// textWithout returns a text in which a NUL replaces each literal among some variables. It reports
+// textWithout returns a string in which a NUL replaces each literal among some variables. It reports
 // false if that would be ambiguous.
 func textWithout(source string, all parser.Span, variables []parser.Expr) (string, bool) {
 	slices.SortFunc(variables, func(a, b parser.Expr) int { return cmp.Compare(a.Pos().Start, b.Pos().Start) })

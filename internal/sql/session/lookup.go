@@ -43,7 +43,7 @@ type planBasis struct {
 type lookupInput struct {
 	*published.Lookup
 	oid         uint32
-	comparisons []int         // those of the shape that select its rows
+	comparisons []int         // the comparisons that select its rows
 	equated     []arrow.Field // the field for each comparison; nil unless all are equalities
 	key         []int         // the comparison for each field of the key; nil unless they give just the key
 }
@@ -220,7 +220,7 @@ func (r *lookupRun) selectRows(table int, in *lookupInput) (s published.Selectio
 }
 
 // equatedValues returns the values with which some comparisons equate their names, in the form of
-// parameters. It returns the zero value where only the binder can tell.
+// parameters. It returns the zero value if that requires the binder.
 func (r *lookupRun) equatedValues(comparisons []int) []plan.Expr {
 	values := make([]plan.Expr, len(comparisons))
 	for k, i := range comparisons {

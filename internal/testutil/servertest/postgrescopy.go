@@ -1,9 +1,9 @@
 package servertest
 
 import (
-	"net/url"
 	"fmt"
 	"net"
+	"net/url"
 	"os"
 	"os/exec"
 	"path/filepath"
