@@ -54,7 +54,7 @@ func TestModulesMatch(t *testing.T) {
 		{serverModule, ` cpu = optional\(number, (\d+)`, serverCPU * 1024},
 		{serverModule, ` memory = optional\(number, (\d+)`, serverGiB * 1024},
 		{chartValues, ` sql: enabled: .*?cpu: (\d+)m`, serverPodCPU * 1000},
-		{"internal/sql/published/polls.go", `pollInterval = (\d+) \* time.Millisecond`, 1000 / pollsPerSecond},
+		{"view/poll.go", `pollInterval = (\d+) \* time.Millisecond`, 1000 / pollsPerSecond},
 		{"internal/storage/fetch/fill.go", `prefetchBytes = (\d+) << 10`, maxGet >> 10},
 		{"internal/storage/fetch/fill.go", `rules.maxBytes/(\d+)`, maxGet / bridgedGap},
 		{"internal/storage/fetch/plan.go", `wanted/(\d+)`, gapShare},
