@@ -287,6 +287,10 @@ func (s *subscription) start(ctx context.Context, n *parser.Subscribe) error {
 	if err := s.openFlow(ctx, n.Query); err != nil {
 		return err
 	}
+	if n.After != nil && s.inlined.tree != nil { // Definitions have no history.
+		return problem(outsideHistory, "a plain view, function or type of this query may have been redefined since "+
+			"checkpoint %d: subscribe again, without AFTER", *n.After)
+	}
 	if n.After != nil && *n.After > checkpoint.WholeEpoch(s.jobs.Opened(s.job).Manifest()) && !s.jobs.NeedsNewest {
 		return view.ErrStale // The client may come from a server that knows a newer commit.
 	}

@@ -3,7 +3,9 @@ package clientviews
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
+	"strings"
 	"sync/atomic"
 	"testing"
 
@@ -60,5 +62,24 @@ func TestSubscriptionEndsWithItsDefinition(t *testing.T) {
 				t.Errorf("got %v, want SQLSTATE %s", err, test.state)
 			}
 		})
+	}
+}
+
+func TestSubscriptionToAPlainViewCannotResume(t *testing.T) {
+	tier.Integration(t)
+	s := startShop(t, takesViews+ownView)
+	c := s.connect()
+	c.do("create view shop.plain as table total")
+	c.want("table shop.plain", "60")
+	statements, err := session.Parse("test", fmt.Sprint("subscribe shop.plain after ", s.manifest().Epoch))
+	if err != nil {
+		t.Fatal(err)
+	}
+	c.do("create or replace view shop.plain as select -cents as cents from total")
+	ctx, cancel := context.WithTimeout(t.Context(), tier.Timeout)
+	defer cancel()
+	err = c.session.Exec(ctx, statements[0], &commitCounter{Output: session.CSV(io.Discard)})
+	if !strings.Contains(fmt.Sprint(err), "may have been redefined") {
+		t.Errorf("got %v, want a refusal", err)
 	}
 }
