@@ -8,6 +8,14 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/memory"
 )
 
+// CanConcat reports whether two batches have the same schema and the same kinds of row metadata.
+func CanConcat(a, b *Batch) bool {
+	if (a.Times == nil) != (b.Times == nil) || (a.Positions == nil) != (b.Positions == nil) {
+		return false
+	}
+	return a.Schema == b.Schema || (a.Schema.Equal(b.Schema) && a.Schema.Metadata().Equal(b.Schema.Metadata()))
+}
+
 // Concat merges the selected rows of batches into one compact batch, and consumes them. The batches
 // must have the same schema, and must have keys but no origin, as after an exchange.
 func Concat(batches []*Batch) (*Batch, error) {
@@ -16,10 +24,11 @@ func Concat(batches []*Batch) (*Batch, error) {
 	}
 	// Arrow concatenates whole arrays, so the selections must be applied first.
 	parts := make([]*Batch, len(batches))
-	n := 0
+	n, keyBytes := 0, 0
 	for i, b := range batches {
 		parts[i] = Compact(b)
 		n += parts[i].N
+		keyBytes += len(parts[i].Keys.Bytes)
 	}
 	defer func() {
 		for _, b := range parts {
@@ -42,6 +51,12 @@ func Concat(batches []*Batch) (*Batch, error) {
 	}
 	out := New(parts[0].Schema, cols, n, nil)
 	// Per-row metadata such as keys lives outside the columns, and must follow in the same order.
+	out.Hashes = make([]uint64, 0, n)
+	out.Keys.Offsets = make([]int32, 1, n+1)
+	out.Keys.Bytes = make([]byte, 0, keyBytes)
+	if parts[0].Times != nil {
+		out.Times = make([]int64, 0, n)
+	}
 	for _, b := range parts {
 		out.Rows.appendRows(&b.Rows, b.N)
 	}
@@ -62,9 +77,6 @@ func (r *Rows) appendRows(o *Rows, n int) {
 	}
 	r.Times, r.Hashes = append(r.Times, o.Times...), append(r.Hashes, o.Hashes...)
 	r.Positions = append(r.Positions, o.Positions...)
-	if r.Keys.Offsets == nil {
-		r.Keys.Offsets = append(make([]int32, 0, n+1), 0)
-	}
 	first, at := o.Keys.Offsets[0], int32(len(r.Keys.Bytes))
 	r.Keys.Bytes = append(r.Keys.Bytes, o.Keys.Bytes[first:o.Keys.Offsets[n]]...)
 	for _, end := range o.Keys.Offsets[1 : n+1] {

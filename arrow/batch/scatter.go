@@ -18,6 +18,7 @@ type Scatter struct {
 	lane   []uint8 // each row's lane
 	perm   []int32 // row numbers, sorted by lane
 	second []int32 // scratch space for halve
+	all    []int32 // 0, 1, 2 and so on
 	starts []int32 // start of each lane in perm
 }
 
@@ -154,4 +155,12 @@ func (s *Scatter) Gather(b *Batch, idx []int32) *Batch {
 	})
 	d.Rows, d.pooled = b.Rows.take(idx, m), true
 	return d
+}
+
+// Copy is Gather for all rows of b.
+func (s *Scatter) Copy(b *Batch) *Batch {
+	for len(s.all) < b.N {
+		s.all = append(s.all, int32(len(s.all)))
+	}
+	return s.Gather(b, s.all[:b.N])
 }

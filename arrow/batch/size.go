@@ -29,6 +29,12 @@ func (b *Batch) Bytes() int64 {
 	return n
 }
 
+// KeyedBytes is like Bytes, but includes the keys and the other metadata of all rows.
+func (b *Batch) KeyedBytes() int64 {
+	const metadata = 8 + 4 + 8 + 1 // a row's hash, key offset, time and sign
+	return b.Bytes() + int64(len(b.Keys.Bytes)+metadata*b.N)
+}
+
 // Bytes returns the size of the values in cols, without unused parts of their buffers.
 func Bytes(cols []arrow.Array) (n int64) {
 	for _, c := range cols {

@@ -22,14 +22,6 @@ const (
 	noticeBytes = 128
 )
 
-// noteEager asks sendEagerly to look for rows. It does not block.
-func (o *outbox) noteEager() {
-	select {
-	case o.hasEager <- struct{}{}:
-	default: // it is about to look
-	}
-}
-
 // sendEagerly sends the rows of the eager senders as they arrive.
 func (o *outbox) sendEagerly(ctx context.Context) error {
 	for {
@@ -50,32 +42,14 @@ func (o *outbox) sendEagerly(ctx context.Context) error {
 // Between two barriers, these notices may have the size of one full object. That bounds the memory of a slow
 // reader, since the next checkpoint begins only after it has consumed all rows before the last barrier.
 func (o *outbox) sealEager() (bytes int64) {
-	for _, s := range o.eager {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-	}
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	bytes = noticeBytes * int64(len(o.readers))
-	var blocks []map[uint32]*block
-	for _, s := range o.eager {
-		isTooLarge := s.buffered > maxEager || o.eagerBytes+bytes+s.buffered > o.maxSize()
-		switch {
-		case s.buffered == 0, isTooLarge:
-			// Its rows, if any, leave with a full object or a barrier.
-		case o.passed[s]:
-			// Its rows must not overtake its barrier, after which barrier calls noteEager.
-		case blocks != nil && bytes+s.buffered > maxEager:
-			o.noteEager()
-		default:
-			bytes += s.buffered
-			blocks = append(blocks, s.takeBlocks())
-		}
-	}
-	if blocks == nil {
-		return 0
+	o.pool.mu.Lock()
+	defer o.pool.mu.Unlock()
+	rows := o.open.eager.bytes
+	bytes = rows + noticeBytes*int64(len(o.readers))
+	if rows == 0 || rows > maxEager || o.eagerBytes+bytes > o.maxSize() {
+		return 0 // Any rows leave with a full object or a barrier.
 	}
 	o.eagerBytes += bytes
-	o.seal(&pb.Notice{}, maxEager, blocks...)
+	o.seal(&pb.Notice{}, maxEager, &o.open.eager)
 	return bytes
 }

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 	"sync"
-	"sync/atomic"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
@@ -17,23 +16,6 @@ import (
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/timers"
 )
-
-// Sender is an upstream lane's end of an exchange. Only that lane's goroutine may use it. Its methods
-// may block under backpressure, and return ErrStopped if the group stops.
-//
-// All transports take the same rows, watermarks and barriers, so routing and encoding can change
-// without touching the lanes.
-type Sender interface {
-	// Send routes rows by key. It takes ownership of one reference to b.
-	Send(b *batch.Batch) error
-	// Watermark announces the lane's watermark after the rows sent so far.
-	Watermark(base.Time) error
-	// Barrier marks the end of the rows that belong to a checkpoint. For partial, see Message.
-	Barrier(n Snapshot, partial bool) error
-	// Truncate asks every downstream lane to retract its stored rows. If it returns true, some may
-	// remain, and the caller must repeat the call, with a nil at, before it sends more rows.
-	Truncate(at []byte) (more bool, err error)
-}
 
 // Transport connects a group with the others. It must be safe for concurrent use.
 type Transport interface {
@@ -72,7 +54,20 @@ type Input struct {
 	Partials    *arrow.Schema   // of the partial aggregates that the stage can merge; may be nil
 	// Eager means that the rows lead to a sink that does not wait for a checkpoint, so they should not either.
 	Eager bool
+	Hold  Hold
 }
+
+// Hold says how long a Sender may hold rows in order to send larger batches.
+type Hold int
+
+const (
+	// UntilBarrier suits rows that have no effect before their checkpoint.
+	UntilBarrier Hold = iota
+	// UntilFlush obliges the lane to call Sender.Flush before it waits for input.
+	UntilFlush
+	// Never passes each batch on at once.
+	Never
+)
 
 // Combiner pre-aggregates rows on the sending side, the first phase of a two-phase aggregation.
 type Combiner interface {
@@ -112,7 +107,7 @@ type Exchange struct {
 	outboxes []*outbox    // by stage; nil if no other group reads its rows
 	readers  map[origin]*reader
 	samplers []*sampler // by receiving stage; nil if the group takes no samples for it
-	unsent   atomic.Int64
+	pool     *pool
 }
 
 // edge identifies an input of a keyed stage.
@@ -128,9 +123,11 @@ func New(cfg Config, manifest *pb.Manifest) *Exchange {
 	if checkpoint.Distributed(manifest) {
 		depth = distributedQueueDepth
 	}
+	x.pool = newPool(cfg.Memory, checkpoint.Distributed(manifest))
+	incoming := &incomingMemory{free: cfg.Memory}
 	gates := make([]*gate, len(cfg.Stages))
 	for stage := range gates {
-		gates[stage] = newGate(cfg.Memory / int64(len(cfg.Stages)))
+		gates[stage] = &gate{memory: incoming, opened: make(chan struct{})}
 	}
 	for stage, st := range cfg.Stages {
 		// An input has a queue for each lane of this group, followed by queues for other groups.
@@ -160,6 +157,7 @@ func New(cfg Config, manifest *pb.Manifest) *Exchange {
 	for stage, st := range cfg.Stages {
 		if readers := x.others(flow.Readers(manifest, uint32(stage))); len(readers) > 0 && len(st.Lanes) > 0 {
 			x.outboxes[stage] = newOutbox(x, uint32(stage), readers)
+			x.pool.outboxes = append(x.pool.outboxes, x.outboxes[stage])
 		}
 	}
 	return x
@@ -174,33 +172,6 @@ func (x *Exchange) input(e edge) Input { return x.cfg.Stages[e.stage].Inputs[e.i
 // Inbox returns the inbox of a lane of a keyed stage.
 func (x *Exchange) Inbox(stage, lane int) *Inbox { return x.inboxes[stage][lane] }
 
-// NewSender connects an upstream lane to an input of a keyed stage. Every lane of the upstream stage
-// must be connected before Run.
-func (x *Exchange) NewSender(stage, input int, p Producer) (Sender, error) {
-	to := edge{stage, input}
-	local, err := x.newMemorySender(to, x.queues[to]+p.Lane, p)
-	if err != nil || !checkpoint.Distributed(x.manifest) {
-		return local, err
-	}
-	if x.samplers[stage] == nil {
-		x.samplers[stage] = newSampler()
-	}
-	return newSplitSender(x, to, local), nil
-}
-
-func (x *Exchange) newMemorySender(to edge, queue int, p Producer) (*memorySender, error) {
-	keys, err := NewKeyer(x.input(to).Schema, x.input(to).Key)
-	return &memorySender{
-		Producer:  p,
-		keys:      keys,
-		scatter:   newScatter(x.cfg.Stages[to.stage].Lanes),
-		inboxes:   x.inboxes[to.stage],
-		queue:     queue,
-		done:      x.cfg.Done,
-		watermark: base.NoTime,
-	}, err
-}
-
 // Run exchanges rows with the other groups until ctx ends, and passes its errors to fail. It returns
 // when all its goroutines have ended.
 func (x *Exchange) Run(ctx context.Context, fail func(error)) {
@@ -212,14 +183,10 @@ func (x *Exchange) Run(ctx context.Context, fail func(error)) {
 			}
 		})
 	}
-	for _, o := range x.outboxes {
-		if o != nil {
-			run(o.upload)
-			run(o.announce)
-		}
-		if o != nil && o.eager != nil {
-			run(o.sendEagerly)
-		}
+	for _, o := range x.pool.outboxes {
+		run(o.upload)
+		run(o.announce)
+		run(o.sendEagerly)
 	}
 	for _, r := range x.readers {
 		run(r.fetch)
@@ -243,15 +210,19 @@ func (x *Exchange) Notice(n *pb.Notice) error {
 
 // Released returns the credit of a shuffle object that all readers have consumed.
 func (x *Exchange) Released(key string) {
-	for _, o := range x.outboxes {
-		if o != nil {
-			o.release(key)
-		}
+	x.pool.mu.Lock()
+	defer x.pool.mu.Unlock()
+	for _, o := range x.pool.outboxes {
+		o.release(key)
 	}
 }
 
 // Unsent returns the bytes of rows for other groups that have not been announced yet.
-func (x *Exchange) Unsent() int64 { return x.unsent.Load() }
+func (x *Exchange) Unsent() int64 {
+	x.pool.mu.Lock()
+	defer x.pool.mu.Unlock()
+	return x.pool.open + x.pool.ahead + x.pool.uploading
+}
 
 // KeySamples returns the keys that the group has recently sent most often to each keyed stage. A
 // job with a single group takes no samples. The caller should call it about once a second.

@@ -32,12 +32,13 @@ var rowSchema = arrow.NewSchema([]arrow.Field{
 	{Name: "payload", Type: arrow.BinaryTypes.String},
 }, nil)
 
-// network connects the exchanges of several groups, as a coordinator and a bucket would. Each group has
-// two source lanes and two lanes in a keyed stage.
+// network connects the exchanges of several groups, as a coordinator and a bucket would.
 type network struct {
-	groups []*Exchange
-	failed chan error
-	onGet  func(ctx context.Context, body []byte) error // may be nil
+	groups  []*Exchange
+	senders [][][]*Sender // by receiving stage, group and lane
+	putTime time.Duration
+	failed  chan error
+	onGet   func(ctx context.Context, body []byte) error // may be nil
 
 	mu        sync.Mutex
 	objects   map[string][]byte
@@ -45,32 +46,69 @@ type network struct {
 	maxUnread int
 }
 
-func newNetwork(t *testing.T, groups int, eager bool) (*network, [][]Sender) {
-	manifest := &pb.Manifest{Stages: []*pb.Stage{checkpoint.NewStage(1, 2*groups, 2*groups)}}
-	lanes := make([][]uint64, groups)
-	for i, p := range manifest.Stages[0].Partitions {
-		p.Group = uint32(i % groups)
-		lanes[p.Group] = append(lanes[p.Group], p.Lo)
-	}
-	for g := range groups {
+// layout describes a chain of keyed stages after a source stage. Each group has the same lanes in each.
+type layout struct {
+	groups, lanes, stages int
+	memory                int64
+	input                 Input // without its columns and its feed
+}
+
+// newNetwork returns groups with two lanes and one keyed stage, and their senders. They have memory
+// for one small block at a time, which provokes deadlocks.
+func newNetwork(t *testing.T, groups int, eager bool) (*network, [][]*Sender) {
+	n := layout{groups: groups, lanes: 2, stages: 1, memory: 1, input: Input{Eager: eager}}.start(t)
+	return n, n.senders[1]
+}
+
+func (l layout) start(t *testing.T) *network {
+	manifest := &pb.Manifest{}
+	for g := range l.groups {
 		manifest.Groups = append(manifest.Groups, &pb.Group{Id: uint32(g)})
 	}
 	n := &network{failed: make(chan error, 100), objects: map[string][]byte{}, unread: map[string]int{}}
-	senders := make([][]Sender, groups)
-	for g := range groups {
-		input := Input{Schema: rowSchema, Key: rowSchema.Fields()[:1], Feed: checkpoint.Feed{Sources: []string{"in"}}}
-		input.Eager = eager
-		x := New(Config{
-			Group:      uint32(g),
-			Stages:     []Stage{{Lanes: make([]uint64, 2)}, {Lanes: lanes[g], Inputs: []Input{input}}},
-			QueueBytes: func(int) int64 { return 64 << 10 },
-			Memory:     1, // one small block at a time, which provokes deadlocks
-			Transport:  n,
-			Clock:      clock.Real(),
-			Done:       t.Context().Done(),
-		}, manifest)
-		for lane := range 2 {
-			s, err := x.NewSender(1, 0, Producer{
+	n.senders = make([][][]*Sender, 1+l.stages)
+	for stage := 1; stage <= l.stages; stage++ {
+		st := checkpoint.NewStage(uint32(stage), l.lanes*l.groups, l.lanes*l.groups)
+		for i, p := range st.Partitions {
+			p.Group = uint32(i % l.groups)
+		}
+		manifest.Stages = append(manifest.Stages, st)
+		n.senders[stage] = make([][]*Sender, l.groups)
+	}
+	for g := range l.groups {
+		n.groups = append(n.groups, l.connect(t, n, manifest, g))
+	}
+	for _, x := range n.groups {
+		go x.Run(t.Context(), func(err error) { n.failed <- err })
+	}
+	return n
+}
+
+// connect returns the exchange of a group, and adds its senders to the network.
+func (l layout) connect(t *testing.T, n *network, manifest *pb.Manifest, g int) *Exchange {
+	var lanes []uint64
+	for lane := range l.lanes {
+		lanes = append(lanes, manifest.Stages[0].Partitions[lane*l.groups+g].Lo)
+	}
+	stages := []Stage{{Lanes: lanes}}
+	for from := range uint32(l.stages) {
+		input := l.input
+		input.Schema, input.Key = rowSchema, rowSchema.Fields()[:1]
+		input.Feed = checkpoint.Feed{Stage: from, Sources: []string{"in"}}
+		stages = append(stages, Stage{Lanes: lanes, Inputs: []Input{input}})
+	}
+	x := New(Config{
+		Group:      uint32(g),
+		Stages:     stages,
+		QueueBytes: func(int) int64 { return 64 << 10 },
+		Memory:     l.memory,
+		Transport:  n,
+		Clock:      clock.Real(),
+		Done:       t.Context().Done(),
+	}, manifest)
+	for stage := 1; stage <= l.stages; stage++ {
+		for lane := range l.lanes {
+			s, err := x.NewSender(stage, 0, Producer{
 				Lane:    lane,
 				Yield:   func() bool { return false },
 				Block:   func(wait func() error) error { return wait() },
@@ -79,17 +117,14 @@ func newNetwork(t *testing.T, groups int, eager bool) (*network, [][]Sender) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			senders[g] = append(senders[g], s)
+			n.senders[stage][g] = append(n.senders[stage][g], s)
 		}
-		n.groups = append(n.groups, x)
 	}
-	for _, x := range n.groups {
-		go x.Run(t.Context(), func(err error) { n.failed <- err })
-	}
-	return n, senders
+	return x
 }
 
 func (n *network) PutShuffle(_ context.Context, body objstore.Pieces) (string, error) {
+	time.Sleep(n.putTime)
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	key := fmt.Sprint(len(n.objects))
@@ -236,7 +271,7 @@ func TestGroupsAlignBarriers(t *testing.T) {
 }
 
 // sendAll sends rows from the first lane, and a barrier from all lanes.
-func sendAll(t *testing.T, senders [][]Sender, rows *batch.Batch) {
+func sendAll(t *testing.T, senders [][]*Sender, rows *batch.Batch) {
 	err := senders[0][0].Send(rows)
 	for _, s := range slices.Concat(senders...) {
 		err = errors.Join(err, s.Barrier(1, false))

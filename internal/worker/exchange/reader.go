@@ -3,9 +3,8 @@ package exchange
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync"
-
-	"golang.org/x/sync/semaphore"
 
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/base"
@@ -46,19 +45,68 @@ func (x *Exchange) reader(from origin, g *gate) *reader {
 	return x.readers[from]
 }
 
-// gate bounds the memory of the readers of one stage.
+// incomingMemory bounds the blocks that all readers of a group have fetched.
+type incomingMemory struct {
+	mu      sync.Mutex
+	free    int64    // may be negative
+	waiting []*claim // in order of arrival
+}
+
+// claim is a reader's request for the memory of a block.
+type claim struct {
+	gate    *gate
+	bytes   int64
+	granted chan struct{}
+}
+
+// grant serves the claims in order while memory is free. A stage without a block gets one in any
+// case, because the stages that hold the memory may be waiting for it. The caller holds the lock.
+func (m *incomingMemory) grant() {
+	isFull := false
+	m.waiting = slices.DeleteFunc(m.waiting, func(c *claim) bool {
+		isFull = isFull || c.bytes > m.free
+		if isFull && c.gate.held > 0 {
+			return false
+		}
+		m.free -= c.bytes
+		c.gate.held += c.bytes
+		close(c.granted)
+		return true
+	})
+}
+
+// gate admits the blocks that the readers of one stage fetch.
 type gate struct {
-	limit   int64
-	memory  *semaphore.Weighted
-	readers int // set before they run
+	memory  *incomingMemory
+	held    int64 // bytes; guarded by memory.mu
+	readers int   // set before they run
 
 	mu      sync.Mutex
 	arrived int
 	opened  chan struct{}
 }
 
-func newGate(limit int64) *gate {
-	return &gate{limit: max(1, limit), memory: semaphore.NewWeighted(max(1, limit)), opened: make(chan struct{})}
+// acquire waits for memory. If ctx ends, the group is stopping, so the claim need not be withdrawn.
+func (g *gate) acquire(ctx context.Context, bytes int64) error {
+	c := &claim{g, bytes, make(chan struct{})}
+	g.memory.mu.Lock()
+	g.memory.waiting = append(g.memory.waiting, c)
+	g.memory.grant()
+	g.memory.mu.Unlock()
+	select {
+	case <-c.granted:
+		return nil
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+}
+
+func (g *gate) release(bytes int64) {
+	g.memory.mu.Lock()
+	defer g.memory.mu.Unlock()
+	g.memory.free += bytes
+	g.held -= bytes
+	g.memory.grant()
 }
 
 // arrive records that a reader has fetched a barrier. It returns a channel that is closed when all have.
@@ -113,8 +161,8 @@ func (r *reader) failed(err error) error {
 func (r *reader) block(ctx context.Context, key string, b *pb.ShuffleBlock) (body []byte, held int64, err error) {
 	body = b.Inline
 	if key != "" {
-		held = min(b.Length, r.gate.limit)
-		if err := r.gate.memory.Acquire(ctx, held); err != nil {
+		held = b.Length
+		if err := r.gate.acquire(ctx, held); err != nil {
 			return nil, 0, err
 		}
 		if body, err = r.x.cfg.Transport.GetRange(ctx, key, b.Offset, b.Length); err != nil {
@@ -127,26 +175,61 @@ func (r *reader) block(ctx context.Context, key string, b *pb.ShuffleBlock) (bod
 	return body, held, nil
 }
 
+// receiver passes the records of one input from a reader to the lanes.
+type receiver struct {
+	*localLanes
+	collector collector
+}
+
+// add takes ownership of the rows of a record. Each sender of the other group has written its own
+// records, so a block may consist of many small records.
+func (r *receiver) add(rec record) error {
+	b := rec.rows
+	if b != nil && !rec.partial {
+		b = r.keys.Keyed(b)
+	}
+	isCollected := b != nil && !r.collector.isLarge(b)
+	if !isCollected || !r.collector.accepts(b) || r.collector.isFull() {
+		if err := r.flush(); err != nil {
+			return err
+		}
+	}
+	switch {
+	case b == nil:
+		return r.broadcast(Message{Truncate: &rec.truncation})
+	case isCollected:
+		r.collector.add(b)
+		return nil
+	}
+	return r.route(b)
+}
+
+func (r *receiver) flush() error { return r.collector.flush(r.route) }
+
 func (r *reader) deliver(ctx context.Context) error {
 	// Unlike a lane, a reader has no other work to do before it blocks.
 	p := Producer{Yield: func() bool { return false }, Block: func(wait func() error) error { return wait() }}
-	senders := map[edge]*memorySender{}
+	receivers := map[edge]*receiver{}
 	for to, queue := range r.queues {
-		var err error
-		if senders[to], err = r.x.newMemorySender(to, queue, p); err != nil {
+		lanes, err := r.x.newLocalLanes(to, queue, p)
+		if err != nil {
 			return err
+		}
+		receivers[to] = &receiver{localLanes: lanes}
+		if r.x.input(to).Hold != Never {
+			receivers[to].collector = newCollector(len(lanes.inboxes))
 		}
 	}
 	for {
 		select {
 		case next := <-r.fetched:
-			if err := r.deliverBlock(ctx, senders, next); err != nil {
+			if err := r.deliverBlock(ctx, receivers, next); err != nil {
 				return err
 			}
 			for _, progress := range next.notice.Progress {
-				m := Message{Watermark: base.NoTime, Barrier: Snapshot(next.notice.Barrier), Progress: decodeProgress(progress)}
+				m := Message{Barrier: Snapshot(next.notice.Barrier), Progress: decodeProgress(progress)}
 				m.Partial = progress.Partial
-				if s := senders[edge{int(progress.Stage), int(progress.Input)}]; s != nil {
+				if s := receivers[edge{int(progress.Stage), int(progress.Input)}]; s != nil {
 					if err := s.broadcast(m); err != nil {
 						return err
 					}
@@ -158,9 +241,9 @@ func (r *reader) deliver(ctx context.Context) error {
 	}
 }
 
-func (r *reader) deliverBlock(ctx context.Context, senders map[edge]*memorySender, f fetched) error {
+func (r *reader) deliverBlock(ctx context.Context, receivers map[edge]*receiver, f fetched) error {
 	inputs := func(to edge) (Input, bool) {
-		if senders[to] == nil {
+		if receivers[to] == nil {
 			return Input{}, false
 		}
 		return r.x.input(to), true
@@ -170,17 +253,13 @@ func (r *reader) deliverBlock(ctx context.Context, senders map[edge]*memorySende
 		if err != nil {
 			return r.failed(err)
 		}
-		s := senders[rec.to]
-		switch {
-		case rec.rows == nil:
-			err = s.broadcast(Message{Watermark: base.NoTime, Truncate: &rec.truncation})
-		case rec.partial:
-			err = s.route(rec.rows)
-		default:
-			err = s.Send(rec.rows)
+		if err := receivers[rec.to].add(rec); err != nil {
+			return err
 		}
 		rest = tail
-		if err != nil {
+	}
+	for _, s := range receivers {
+		if err := s.flush(); err != nil {
 			return err
 		}
 	}
@@ -188,14 +267,14 @@ func (r *reader) deliverBlock(ctx context.Context, senders map[edge]*memorySende
 		return nil
 	}
 	// The batches point into the block, so its memory is free only when the lanes have taken them.
-	for _, s := range senders {
+	for _, s := range receivers {
 		for _, inbox := range s.inboxes {
 			if err := inbox.Flush(s.done, s.queue); err != nil {
 				return err
 			}
 		}
 	}
-	r.gate.memory.Release(f.held)
+	r.gate.release(f.held)
 	consumed := &pb.Consumed{Object: f.notice.Object}
 	return r.x.cfg.Transport.Send(ctx, &pb.FromWorker{Message: &pb.FromWorker_Consumed{Consumed: consumed}})
 }

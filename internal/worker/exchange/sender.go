@@ -2,7 +2,6 @@ package exchange
 
 import (
 	"slices"
-	"sync"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
@@ -14,151 +13,175 @@ import (
 	"github.com/sabot-stream/sabot/timers"
 )
 
-// splitSender is the Sender of a job with several groups. It passes the group's own rows on in memory,
-// and encodes the others at once, while they are in the CPU cache.
-type splitSender struct {
-	local     *memorySender
-	x         *Exchange
-	to        edge
-	in        Input
-	router    *router
+const (
+	// Within one process, a sender pre-aggregates only after this many rows since the last barrier.
+	// Fewer rows cannot overload the lane that gets them.
+	minCombined = 1 << 14
+	// localPartials bounds the bytes of partial aggregates within one process. So many groups spread
+	// evenly over the lanes, and combining them would only do the aggregation's work twice.
+	localPartials = 1 << 20
+	// maxDeferred is how often a watermark may advance while it waits behind held rows. During a
+	// backlog, a sparse input would otherwise keep a join from expiring the rows of a dense one.
+	maxDeferred = 64
+)
+
+// Sender is an upstream lane's end of an exchange. Only that lane's goroutine may use it. Its methods
+// may block under backpressure, and return ErrStopped if the group stops.
+//
+// A Sender pre-aggregates or collects rows, and then cuts them into pieces. It passes the group's own
+// pieces on in memory, and encodes the others into the open object of its stage.
+type Sender struct {
+	x     *Exchange
+	to    edge
+	in    Input
+	local *localLanes
+
 	combiner  Combiner // may be nil
-	out       *outbox  // nil if no other group reads the stage
-	watermark base.Time
+	collector collector
+	held      int64 // the bytes of both, as the pool knows them
+	rows      int   // since the last barrier
 
+	watermark base.Time // of the lane
+	deferred  int       // advances of the watermark that wait behind held rows
+
+	router  *router // nil if the job has a single group
+	out     *outbox // nil if no other group reads the stage
 	encoder encoder
-
-	// The outbox takes the blocks of an eager sender from another goroutine. It locks mu before its own mutex.
-	mu       sync.Mutex
-	blocks   map[uint32]*block // by reader
-	buffered int64             // bytes in blocks
 }
 
-func newSplitSender(x *Exchange, to edge, local *memorySender) *splitSender {
-	in := x.input(to)
-	s := &splitSender{
-		local:     local,
-		x:         x,
-		to:        to,
-		in:        in,
-		router:    newRouter(checkpoint.StageOf(x.manifest, uint32(to.stage))),
-		out:       x.outboxes[in.Feed.Stage],
-		watermark: base.NoTime,
-		blocks:    map[uint32]*block{},
+// NewSender connects an upstream lane to an input of a keyed stage. Every lane of the upstream stage
+// must be connected before Run.
+func (x *Exchange) NewSender(stage, input int, p Producer) (*Sender, error) {
+	to := edge{stage, input}
+	local, err := x.newLocalLanes(to, x.queues[to]+p.Lane, p)
+	if err != nil {
+		return nil, err
 	}
+	in := x.input(to)
+	s := &Sender{x: x, to: to, in: in, local: local, out: x.outboxes[in.Feed.Stage], watermark: base.NoTime}
+	x.pool.senders++
 	if s.out != nil {
 		s.out.senders++
-		if in.Eager {
-			s.out.eager = append(s.out.eager, s)
-		}
-		if in.NewCombiner != nil {
-			s.combiner = in.NewCombiner()
+	}
+	receivers := max(1, len(local.inboxes))
+	if checkpoint.Distributed(x.manifest) {
+		s.router = newRouter(checkpoint.StageOf(x.manifest, uint32(stage)))
+		receivers *= len(s.router.groups)
+		if x.samplers[stage] == nil {
+			x.samplers[stage] = newSampler()
 		}
 	}
-	return s
+	if in.Hold != Never {
+		s.collector = newCollector(receivers)
+	}
+	// A single upstream lane that pre-aggregates would take the work of all receivers.
+	spreadsWork := in.Hold == UntilBarrier && receivers > 1 && len(x.cfg.Stages[in.Feed.Stage].Lanes) > 1
+	if in.NewCombiner != nil && (s.out != nil || spreadsWork) {
+		s.combiner = in.NewCombiner()
+	}
+	return s, nil
 }
 
-func (s *splitSender) Send(b *batch.Batch) error {
-	b, err := withoutDictionaries(batch.Compact(b), s.in.Schema)
-	if err != nil {
+// Hold returns how long the sender may hold rows.
+func (s *Sender) Hold() Hold { return s.in.Hold }
+
+// Send routes rows by key, now or later. It takes ownership of one reference to b.
+func (s *Sender) Send(b *batch.Batch) error {
+	if err := s.add(s.local.keys.Keyed(batch.Compact(b))); err != nil {
 		return err
 	}
-	if b = s.local.keys.Keyed(b); s.combiner == nil || !s.combiner.Add(b) {
-		err = s.route(b, false)
-	} else if s.combiner.Bytes() >= s.out.maxSize() {
-		err = s.flushCombiner()
-	}
-	if err != nil || s.out == nil {
-		return err
-	}
-	return s.flushIfFull()
-}
-
-// route takes ownership of a compact batch with keys.
-func (s *splitSender) route(b *batch.Batch, partial bool) error {
-	defer b.Release()
-	s.x.samplers[s.to.stage].add(b)
-	s.router.sort(b.Hashes)
-	header, remote := s.encoder.prepare(s.to, b, partial)
-	defer remote.Release()
-	var own *batch.Batch
-	s.mu.Lock()
-	for i, group := range s.router.groups {
-		switch rows := s.router.rowsOf(i); {
-		case len(rows) == 0:
-		case group == s.x.cfg.Group:
-			own = s.local.scatter.Gather(b, rows)
-		default:
-			part := s.local.scatter.Gather(remote, rows)
-			s.count(s.encoder.rows(s.block(group), header, part))
-			part.Release()
+	s.account()
+	isShort := !s.x.pool.mayHold(s.held)
+	if bytes := s.partialBytes(); bytes >= minSize && (isShort || bytes >= s.maxPartials()) {
+		if err := s.flushCombiner(); err != nil {
+			return err
 		}
 	}
-	s.mu.Unlock()
-	if own == nil {
-		return nil
+	if isShort || s.collector.isFull() {
+		return s.Flush()
 	}
-	return s.local.route(own)
+	return s.afterRouting()
 }
 
-func (s *splitSender) block(reader uint32) *block {
-	if s.blocks[reader] == nil {
-		s.blocks[reader] = &block{}
-	}
-	return s.blocks[reader]
-}
-
-// count records bytes that have been added to a block. The caller holds the lock.
-func (s *splitSender) count(bytes int64) {
-	s.buffered += bytes
-	s.x.unsent.Add(bytes)
-	if s.in.Eager {
-		s.out.noteEager()
-	}
-}
-
-// takeBlocks removes the blocks. The caller holds the lock.
-func (s *splitSender) takeBlocks() map[uint32]*block {
-	blocks := s.blocks
-	s.blocks, s.buffered = map[uint32]*block{}, 0
-	return blocks
-}
-
-func (s *splitSender) flushCombiner() (err error) {
-	if s.combiner == nil {
-		return nil
-	}
-	for _, b := range s.combiner.Take() {
-		if err != nil {
+// add takes ownership of a compact batch with keys. It combines, collects or routes the rows.
+func (s *Sender) add(b *batch.Batch) (err error) {
+	// A late row must not pass the watermark, or the result would depend on the number of lanes.
+	if s.deferred > 0 && len(b.Times) > 0 && base.Time(slices.Min(b.Times)) < s.watermark {
+		if err := s.flushAll(); err != nil {
 			b.Release()
-		} else {
-			err = s.route(b, true)
+			return err
 		}
 	}
-	return err
-}
-
-// offerIfFull is outbox.offer for blocks that fill an object. Otherwise it returns nil.
-func (s *splitSender) offerIfFull() <-chan struct{} {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.buffered < s.out.size() {
+	s.rows += b.N
+	if s.combiner != nil && (s.out != nil || s.rows >= minCombined) && s.combiner.Add(b) {
 		return nil
 	}
-	changed := s.out.offer(s, s.blocks)
-	if changed == nil {
-		s.takeBlocks()
+	isLarge := s.collector.isLarge(b)
+	if !isLarge || s.router != nil {
+		if b, err = withoutDictionaries(b, s.in.Schema); err != nil {
+			return err
+		}
 	}
-	return changed
+	if isLarge || !s.collector.accepts(b) {
+		if err := s.collector.flush(s.routeRows); err != nil {
+			b.Release()
+			return err
+		}
+	}
+	if isLarge {
+		return s.routeRows(b)
+	}
+	// A copy, because a few narrow rows may keep the wide batch alive from which they were computed.
+	if b.N > 0 {
+		s.collector.add(s.local.scatter.Copy(b))
+	}
+	b.Release()
+	return nil
 }
 
-// flushIfFull sends the blocks as a shuffle object of their own. Like memorySender.put, it yields to the lane
-// before it blocks.
-func (s *splitSender) flushIfFull() error {
-	for {
-		changed := s.offerIfFull()
+func (s *Sender) partialBytes() int64 {
+	if s.combiner == nil {
+		return 0
+	}
+	return s.combiner.Bytes()
+}
+
+func (s *Sender) maxPartials() int64 {
+	if s.out == nil {
+		return localPartials
+	}
+	return s.out.maxSize()
+}
+
+// account records the held bytes in the pool.
+func (s *Sender) account() {
+	if held := s.collector.bytes + s.partialBytes(); held != s.held {
+		s.x.pool.held.Add(held - s.held)
+		s.held = held
+	}
+}
+
+// Flush routes the collected rows.
+func (s *Sender) Flush() error {
+	if err := s.collector.flush(s.routeRows); err != nil {
+		return err
+	}
+	return s.afterRouting()
+}
+
+// afterRouting sends a watermark that no held row precedes, and applies backpressure. Like
+// localLanes.put, it yields to the lane before it blocks.
+func (s *Sender) afterRouting() error {
+	s.account()
+	if s.held == 0 {
+		if err := s.sendWatermark(); err != nil {
+			return err
+		}
+	}
+	for s.out != nil {
+		changed := s.out.admit(s)
 		if changed == nil {
-			return nil
+			break
 		}
 		if s.local.Yield() {
 			continue
@@ -175,41 +198,133 @@ func (s *splitSender) flushIfFull() error {
 			return err
 		}
 	}
-}
-
-func (s *splitSender) Watermark(w base.Time) error {
-	s.watermark = w
 	return nil
 }
 
-func (s *splitSender) Barrier(n Snapshot, partial bool) error {
-	if err := s.flushCombiner(); err != nil {
+// flushAll routes all that the sender holds. It needs no credit.
+func (s *Sender) flushAll() error {
+	if err := s.collector.flush(s.routeRows); err != nil {
 		return err
 	}
-	progress := []timers.Source{timers.At(s.watermark)}
-	if s.in.Feed.Stage == 0 {
-		progress = nil
-		for _, source := range s.in.Feed.Sources {
-			progress = append(progress, s.local.Summary(source))
+	if s.partialBytes() > 0 {
+		if err := s.flushCombiner(); err != nil {
+			return err
 		}
+	}
+	s.account()
+	return s.sendWatermark()
+}
+
+func (s *Sender) flushCombiner() (err error) {
+	for _, b := range s.combiner.Take() {
+		if err != nil {
+			b.Release()
+		} else {
+			err = s.route(b, true)
+		}
+	}
+	return err
+}
+
+func (s *Sender) routeRows(b *batch.Batch) error { return s.route(b, false) }
+
+// route takes ownership of a compact batch with keys.
+func (s *Sender) route(b *batch.Batch, partial bool) error {
+	if s.router == nil {
+		return s.local.route(b)
+	}
+	defer b.Release()
+	s.x.samplers[s.to.stage].add(b)
+	s.router.sort(b.Hashes)
+	header, remote := s.encoder.prepare(s.to, b, partial)
+	defer remote.Release()
+	var own *batch.Batch
+	for i, group := range s.router.groups {
+		switch rows := s.router.rowsOf(i); {
+		case len(rows) == 0:
+		case group == s.x.cfg.Group:
+			own = s.local.scatter.Gather(b, rows)
+		default:
+			part := s.local.scatter.Gather(remote, rows)
+			s.out.write(s, group, func(to *block) int64 { return s.encoder.rows(to, header, part) })
+			part.Release()
+		}
+	}
+	if own == nil {
+		return nil
+	}
+	return s.local.route(own)
+}
+
+// Watermark announces the lane's watermark after the rows sent so far.
+func (s *Sender) Watermark(w base.Time) error {
+	s.watermark = w
+	if s.router != nil { // It travels with the next barrier.
+		return nil
+	}
+	s.deferred++
+	if s.held > 0 && s.deferred < maxDeferred && w != base.EndOfTime {
+		return nil
+	}
+	return s.flushAll()
+}
+
+func (s *Sender) sendWatermark() error {
+	if s.deferred == 0 {
+		return nil
+	}
+	s.deferred = 0
+	s.local.watermark = s.watermark
+	return s.local.broadcast(Message{})
+}
+
+// Barrier marks the end of the rows that belong to a checkpoint. For partial, see Message.
+func (s *Sender) Barrier(n Snapshot, partial bool) error {
+	if s.combiner != nil { // An empty combiner counts the barriers until it tries again.
+		if err := s.flushCombiner(); err != nil {
+			return err
+		}
+	}
+	if err := s.flushAll(); err != nil {
+		return err
+	}
+	s.rows = 0
+	m := Message{Barrier: n, Partial: partial}
+	if s.router != nil {
+		m.Progress = s.progress()
 	}
 	// The other groups come first, because the local queue may be full.
 	if s.out != nil {
-		s.mu.Lock()
-		s.out.barrier(s, n, partial, s.takeBlocks(), progress)
-		s.mu.Unlock()
+		s.out.barrier(s, m)
 	}
-	return s.local.broadcast(Message{Watermark: base.NoTime, Barrier: n, Partial: partial, Progress: progress})
+	return s.local.broadcast(m)
 }
 
-// Truncate does not wait for the lanes. Each completes the truncation before it takes another message.
-func (s *splitSender) Truncate(at []byte) (more bool, err error) {
-	s.mu.Lock()
-	for _, group := range s.x.others(slices.Clone(s.router.groups)) {
-		s.count(s.encoder.truncation(s.block(group), s.to, at))
+// progress returns Message.Progress for the current barrier.
+func (s *Sender) progress() (sources []timers.Source) {
+	if s.in.Feed.Stage > 0 {
+		return []timers.Source{timers.At(s.watermark)}
 	}
-	s.mu.Unlock()
-	return false, s.local.broadcast(Message{Watermark: base.NoTime, Truncate: &Truncation{at}})
+	for _, source := range s.in.Feed.Sources {
+		sources = append(sources, s.local.Summary(source))
+	}
+	return sources
+}
+
+// Truncate asks every downstream lane to retract its stored rows. If it returns true, some may
+// remain, and the caller must repeat the call, with a nil at, before it sends more rows.
+func (s *Sender) Truncate(at []byte) (more bool, err error) {
+	if err := s.flushAll(); err != nil {
+		return false, err
+	}
+	if s.router == nil {
+		return s.local.truncate(at)
+	}
+	// Other groups cannot reply, so each lane completes the truncation before it takes another message.
+	for _, group := range s.x.others(slices.Clone(s.router.groups)) {
+		s.out.write(s, group, func(to *block) int64 { return s.encoder.truncation(to, s.to, at) })
+	}
+	return false, s.local.broadcast(Message{Truncate: &Truncation{at}})
 }
 
 func encodeProgress(to edge, sources []timers.Source) *pb.InputProgress {
@@ -234,8 +349,8 @@ func decodeProgress(p *pb.InputProgress) (sources []timers.Source) {
 	return sources
 }
 
-// withoutDictionaries decodes dictionary columns, which blocks cannot store. It takes ownership of
-// b.
+// withoutDictionaries decodes dictionary columns, which blocks cannot store and which are costly to
+// concatenate. It takes ownership of b.
 func withoutDictionaries(b *batch.Batch, schema *arrow.Schema) (*batch.Batch, error) {
 	if !slices.ContainsFunc(b.Cols, func(c arrow.Array) bool { return c.DataType().ID() == arrow.DICTIONARY }) {
 		return b, nil

@@ -27,7 +27,7 @@ func backlogOf(memory *objstate.Memory) int64 {
 	return max(1, min(maxHeld, memory.Limit()/4))
 }
 
-// shuffleMemory derives the memory for rows to other workers from the state budget. Rows from other
+// shuffleMemory derives the memory for the rows that senders hold from the state budget. Rows from other
 // workers get as much again.
 func shuffleMemory(memory *objstate.Memory) int64 {
 	if memory == nil {

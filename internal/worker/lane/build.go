@@ -15,6 +15,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/internal/operators/stateless"
 	"github.com/sabot-stream/sabot/internal/plan"
+	"github.com/sabot-stream/sabot/internal/plan/udf"
 	"github.com/sabot-stream/sabot/internal/planner"
 	"github.com/sabot-stream/sabot/internal/rows/rowkey"
 	"github.com/sabot-stream/sabot/internal/worker/exchange"
@@ -47,6 +48,7 @@ func New(ctx context.Context, opt Options, manifest *pb.Manifest, group uint32) 
 		closed:    checkpoint.ClosedTimes(manifest),
 		allSplits: !checkpoint.Distributed(manifest),
 		stages:    make([]*stageLanes, len(opt.Graph.Stages)),
+		effects:   earlyEffectsOf(opt.Graph),
 		reported:  map[string]bool{},
 	}
 	for _, o := range manifest.Operators {
@@ -109,6 +111,7 @@ type builder struct {
 	manifest  *pb.Manifest
 	allSplits bool // the group reads all splits of the job
 	stages    []*stageLanes
+	effects   []earlyEffects // by node id
 	limit     *limiter
 	align     *aligner
 	gate      *gate
@@ -189,24 +192,49 @@ func (b *builder) exchangeInput(in *planner.Input) exchange.Input {
 		x.NewCombiner = func() exchange.Combiner { return in.From.NewPreAggregator() }
 	}
 	// An aggregation emits its results only at barriers.
-	x.Eager = x.Partials == nil && b.leadsToImmediateSink(in.From)
+	effects := b.effects[in.From.Spec.ID]
+	x.Eager = x.Partials == nil && effects.writes
+	switch {
+	case effects.calls: // A barrier would wait for the calls of all held rows.
+		x.Hold = exchange.Never
+	case !effects.writes && !effects.seesClock:
+		x.Hold = exchange.UntilBarrier
+	case in.From.Stage == 0: // The next read may block, and a source that is behind reads large batches.
+		x.Hold = exchange.Never
+	default:
+		x.Hold = exchange.UntilFlush
+	}
 	return x
 }
 
-// leadsToImmediateSink reports whether the rows of a node reach a sink that writes before the checkpoint.
-func (b *builder) leadsToImmediateSink(from *planner.Node) bool {
-	p := b.opt.Graph.Plan
-	if !slices.ContainsFunc(p.Nodes, func(n *plan.Node) bool { return n.Kind == plan.KindSinkNow }) {
-		return false
-	}
-	reached := map[int]bool{from.Spec.ID: true}
-	for _, n := range p.Nodes[from.Spec.ID+1:] { // a node follows its inputs
-		reached[n.ID] = slices.ContainsFunc(n.Inputs, func(input int) bool { return reached[input] })
-		if reached[n.ID] && n.Kind == plan.KindSinkNow {
-			return true
+// earlyEffects describes the effects that rows have downstream before their checkpoint.
+type earlyEffects struct {
+	writes    bool // to an immediate sink
+	calls     bool // of an external function or table
+	seesClock bool // an operator depends on the time at which they arrive
+}
+
+// earlyEffectsOf returns the effects of each node's output, by node id.
+func earlyEffectsOf(g *planner.Graph) []earlyEffects {
+	all := make([]earlyEffects, len(g.Nodes))
+	for _, n := range slices.Backward(g.Nodes) { // consumers first
+		own := all[n.Spec.ID]
+		_, isCall := n.Spec.Impl.(*udf.External)
+		switch kind := n.Spec.Kind; {
+		case kind == plan.KindSinkNow:
+			own.writes = true
+		case isCall, kind == plan.KindLookup:
+			own.calls = true
+		case kind == plan.KindProcess, kind == plan.KindClock, kind == plan.KindArrival, n.Out.ForgetsKeys:
+			own.seesClock = true
+		}
+		for _, id := range n.Spec.Inputs {
+			all[id].writes = all[id].writes || own.writes
+			all[id].calls = all[id].calls || own.calls
+			all[id].seesClock = all[id].seesClock || own.seesClock
 		}
 	}
-	return false
+	return all
 }
 
 // queueBytes sizes the inbox queues so that together they use at most a quarter of the state

@@ -37,8 +37,6 @@ const (
 	gatheredRows = 1 << 15
 	// gatheredBytes is the limit of a gatherer if the memory for state is not lower.
 	gatheredBytes = 128 << 20
-	// rowMetadataBytes is the size of a row's hash, key offset, time and sign.
-	rowMetadataBytes = 8 + 4 + 8 + 1
 )
 
 // newGatherer returns the gatherer of a lane whose operators are wired, or nil.
@@ -70,7 +68,7 @@ func (l *keyedLane) receive(ev exchange.Event, b *batch.Batch) error {
 		}
 		return send(l.entry[ev.Input], b)
 	}
-	if earlier := g.waiting[ev.Input]; len(earlier) > 0 && !haveSameLayout(earlier[0], b) {
+	if earlier := g.waiting[ev.Input]; len(earlier) > 0 && !batch.CanConcat(earlier[0], b) {
 		if err := g.flush(); err != nil {
 			b.Release()
 			return err
@@ -78,7 +76,7 @@ func (l *keyedLane) receive(ev exchange.Event, b *batch.Batch) error {
 	}
 	g.waiting[ev.Input] = append(g.waiting[ev.Input], b)
 	g.rows += b.Len()
-	g.charge(b.Bytes() + int64(len(b.Keys.Bytes)+rowMetadataBytes*b.N))
+	g.charge(b.KeyedBytes())
 	if ev.Advanced || g.isFull() {
 		return g.flush()
 	}
@@ -130,15 +128,6 @@ func (g *gatherer) before(ev exchange.Event) error {
 func canMerge(b *batch.Batch) bool {
 	isDictionary := func(c arrow.Array) bool { return c.DataType().ID() == arrow.DICTIONARY }
 	return b.Len() > 0 && b.Truncate == nil && len(b.Hashes) == b.N && !slices.ContainsFunc(b.Cols, isDictionary)
-}
-
-// haveSameLayout reports whether two batches can be concatenated. One input may get both rows and
-// partial aggregates.
-func haveSameLayout(a, b *batch.Batch) bool {
-	if (a.Times == nil) != (b.Times == nil) || (a.Positions == nil) != (b.Positions == nil) {
-		return false
-	}
-	return a.Schema == b.Schema || (a.Schema.Equal(b.Schema) && a.Schema.Metadata().Equal(b.Schema.Metadata()))
 }
 
 // flush passes the waiting rows to the operators, as one batch for each input.

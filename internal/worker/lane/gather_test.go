@@ -13,7 +13,7 @@ import (
 
 func TestWaitingRowsCountAsState(t *testing.T) {
 	op, memory := &flushCounter{}, objstate.NewMemory(1<<20)
-	l := newBufferingLane(op, &barrierLog{})
+	l := newBufferingLane(op, nil)
 	l.missed = true
 	l.gatherer = &gatherer{lane: l, set: &Set{}, memory: memory, waiting: make([][]*batch.Batch, 1), limit: 1 << 19}
 	for range 2 {
@@ -23,7 +23,7 @@ func TestWaitingRowsCountAsState(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if memory.Used() != 2*(3+rowMetadataBytes) || len(op.batches) > 0 {
+	if memory.Used() != 2*int64(len("key")+21) || len(op.batches) > 0 {
 		t.Errorf("%d bytes are charged, and %d batches have passed", memory.Used(), len(op.batches))
 	}
 	if err := l.gatherer.before(exchange.Event{Barrier: 1}); err != nil {

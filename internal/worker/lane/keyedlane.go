@@ -27,6 +27,7 @@ type keyedLane struct {
 	wake         chan struct{} // signaled after a commit and before a barrier
 	ticked       atomic.Bool   // the timers that were due at startup have fired
 	behind       atomic.Bool   // backfilling, for other goroutines
+	flushedAt    time.Time     // see flushUrgent
 	backfillAt   time.Time     // before this time, input takes precedence over backfills
 
 	// delayed has, for each input of a stream that looks up a table with transactions, the watermark that takes
@@ -85,9 +86,33 @@ func (l *keyedLane) run(ctx context.Context) (err error) {
 		if err != nil {
 			return err
 		}
+		if err := l.flushUrgent(ok); err != nil {
+			return err
+		}
 		l.progress.worked()
 		if !l.copySome() && !holds && !ok && !stepped {
 			l.wait(ctx)
+		}
+	}
+	return nil
+}
+
+// linger is how long a busy lane collects rows that must not wait for a barrier.
+const linger = 5 * time.Millisecond
+
+// flushUrgent sends such rows if they are due, or if the lane has no input.
+func (l *keyedLane) flushUrgent(isBusy bool) error {
+	if len(l.urgent) == 0 {
+		return nil
+	}
+	now := l.clock.Now()
+	if isBusy && now.Sub(l.flushedAt) < linger {
+		return nil
+	}
+	l.flushedAt = now
+	for _, s := range l.urgent {
+		if err := s.Flush(); err != nil {
+			return err
 		}
 	}
 	return nil

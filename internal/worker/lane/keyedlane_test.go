@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/base/clock"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
@@ -24,19 +25,22 @@ func (o *flushCounter) Flush(operator.Collector) error {
 
 func (*flushCounter) FlushSome(operator.Collector) (more bool, err error) { return false, nil }
 
-// barrierLog is an exchange.Sender that records the last barrier.
-type barrierLog struct {
-	exchange.Sender
-	last exchange.Snapshot
-}
-
-func (s *barrierLog) Barrier(n exchange.Snapshot, _ bool) error {
-	s.last = n
-	return nil
+// newSender returns a sender to one lane, and the inbox of that lane.
+func newSender(t *testing.T) (*exchange.Sender, *exchange.Inbox) {
+	inputs := []exchange.Input{{Schema: signedSchema, Key: signedSchema.Fields()[1:]}}
+	x := exchange.New(exchange.Config{
+		Stages:     []exchange.Stage{{Lanes: []uint64{0}}, {Lanes: []uint64{0}, Inputs: inputs}},
+		QueueBytes: func(int) int64 { return 1 << 20 },
+	}, &pb.Manifest{Groups: []*pb.Group{{}}})
+	sender, err := x.NewSender(1, 0, exchange.Producer{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return sender, x.Inbox(1, 0)
 }
 
 // newBufferingLane returns the only lane of a group. It has a sink, a view with a history and a sender.
-func newBufferingLane(op *flushCounter, sender *barrierLog) *keyedLane {
+func newBufferingLane(op *flushCounter, sender *exchange.Sender) *keyedLane {
 	held := &backlog{limit: 1 << 20}
 	l := &keyedLane{
 		mayBuffer: true,
@@ -45,7 +49,7 @@ func newBufferingLane(op *flushCounter, sender *barrierLog) *keyedLane {
 			scope:      scope{stage: 1, meter: newMeter(clock.Real(), base.NoTime), dead: &deadLetters{held: held}},
 			sinks:      []*sinkNode{{slot: OutputSlot{Sink: "out"}, held: held}},
 			viewLogs:   []*viewLog{{table: "view", held: held}},
-			senders:    []exchange.Sender{sender},
+			senders:    []*exchange.Sender{sender},
 			held:       held,
 			dirty:      new(atomic.Bool),
 			watermark:  base.NoTime,
@@ -62,7 +66,8 @@ func newBufferingLane(op *flushCounter, sender *barrierLog) *keyedLane {
 }
 
 func TestBarrierSkipsALaneWithoutInput(t *testing.T) {
-	op, sender := &flushCounter{}, &barrierLog{}
+	op := &flushCounter{}
+	sender, downstream := newSender(t)
 	l := newBufferingLane(op, sender)
 	row := func() *exchange.Event { return &exchange.Event{Batch: batch.New(nil, nil, 1, nil)} }
 	watermark := &exchange.Event{Watermark: 5, Advanced: true}
@@ -101,8 +106,9 @@ func TestBarrierSkipsALaneWithoutInput(t *testing.T) {
 		if flushed := op.flushes > flushes; flushed != c.flushes || len(p.counts) != c.counts {
 			t.Errorf("%s: the operator was flushed: %t, and the counts are %v", c.name, flushed, p.counts)
 		}
-		if sender.last != n || len(p.slots) != 1 || len(p.logs) != 1 || p.watermark != l.watermark {
-			t.Errorf("%s: barrier %d was forwarded, and the lane's part is %+v", c.name, sender.last, p)
+		forwarded, _ := downstream.Take()
+		if forwarded.Barrier != n || len(p.slots) != 1 || len(p.logs) != 1 || p.watermark != l.watermark {
+			t.Errorf("%s: barrier %d was forwarded, and the lane's part is %+v", c.name, forwarded.Barrier, p)
 		}
 	}
 }

@@ -26,16 +26,17 @@ type lane struct {
 	sinks     []*sinkNode
 	refusers  []*immediateNode // the immediate sinks that may refuse rows
 	viewLogs  []*viewLog
-	senders   []exchange.Sender
-	states    []*operatorState // keyed stages only
-	exports   []*exportedTable // that later stages read
-	importers []*node          // the operators that read tables of earlier stages
-	missed    bool             // a prefetch has had to read the bucket; the gatherer resets it
-	ranges    []rowkey.Range   // of the lane's partitions
-	held      *backlog         // shared by the lanes of the group
-	watermark base.Time        // watermark up to which the lane has processed its input
-	ended     bool             // whether all input has been processed
-	dirty     *atomic.Bool     // there is more to commit than rows, such as a watermark
+	senders   []*exchange.Sender
+	urgent    []*exchange.Sender // the senders that the lane must flush
+	states    []*operatorState   // keyed stages only
+	exports   []*exportedTable   // that later stages read
+	importers []*node            // the operators that read tables of earlier stages
+	missed    bool               // a prefetch has had to read the bucket; the gatherer resets it
+	ranges    []rowkey.Range     // of the lane's partitions
+	held      *backlog           // shared by the lanes of the group
+	watermark base.Time          // watermark up to which the lane has processed its input
+	ended     bool               // whether all input has been processed
+	dirty     *atomic.Bool       // there is more to commit than rows, such as a watermark
 
 	// dormant is set until a keyed lane has opened its operators. Other goroutines may read times
 	// and states only afterwards.

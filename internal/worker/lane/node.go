@@ -262,7 +262,7 @@ func (t mergeInput) advance(w base.Time) error {
 }
 
 // shuffleNode is the target that ends a stage. It hands rows to the exchange.
-type shuffleNode struct{ exchange.Sender }
+type shuffleNode struct{ *exchange.Sender }
 
 func (s shuffleNode) batch(b *batch.Batch) error { return s.Send(b) }
 func (s shuffleNode) advance(w base.Time) error  { return s.Watermark(w) }

@@ -268,8 +268,14 @@ func (b *builder) shuffle(n *planner.Node, l *lane) (target, error) {
 		}
 		producer := exchange.Producer{Lane: l.index, Yield: l.copyState, Block: l.meter.blocked, Summary: l.summary}
 		sender, err := b.set.exchange.NewSender(st.ID, i, producer)
+		if err != nil {
+			return nil, err
+		}
 		l.senders = append(l.senders, sender)
-		return shuffleNode{sender}, err
+		if sender.Hold() == exchange.UntilFlush {
+			l.urgent = append(l.urgent, sender)
+		}
+		return shuffleNode{sender}, nil
 	}
 	return nil, nil
 }
