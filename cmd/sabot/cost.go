@@ -53,7 +53,7 @@ type costCmd struct {
 
 // Help explains where the load comes from.
 func (costCmd) Help() string {
-	return "With a job, or without --event-rate, the size of the state and the rate come from the bucket."
+	return "With a job, or without --event-rate, the size of the state, the shuffles and the rate come from the bucket."
 }
 
 // estimate is the cost of a job on one platform.

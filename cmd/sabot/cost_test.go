@@ -1,9 +1,11 @@
 package main
 
 import (
+	"reflect"
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -18,6 +20,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/cli/cost"
 	"github.com/sabot-stream/sabot/internal/control/telemetry"
 	"github.com/sabot-stream/sabot/internal/storage/metered"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 func TestCost(t *testing.T) {
@@ -61,7 +64,7 @@ func TestCost(t *testing.T) {
 func TestCostDefaults(t *testing.T) {
 	var c costCmd
 	command.Parse(&c, []string{"--event-rate=0"}, t.Output(), t.Output())
-	if job, err := c.job(); err != nil || job != cost.Default() {
+	if job, err := c.job(); err != nil || !reflect.DeepEqual(job, cost.Default()) {
 		t.Errorf("the flags default to %+v, %v, want %+v", job, err, cost.Default())
 	}
 }
@@ -114,6 +117,31 @@ func TestCostOfAJob(t *testing.T) {
 			t.Fatal(err)
 		}
 		expect("cost", c.code, c.want)
+	}
+}
+
+func TestCostCountsTheShufflesOfAJob(t *testing.T) {
+	tier.Integration(t)
+	price := func(query string) float64 {
+		t.Chdir(t.TempDir())
+		script := "CREATE TABLE t (a int, b int) WITH (connector = 'file', url = 't.csv'); CREATE MATERIALIZED VIEW v AS "
+		err := errors.Join(os.WriteFile("shop.sql", []byte(script+query), 0o644),
+			os.WriteFile("t.csv", []byte("a,b\n1,2\n3,4\n"), 0o644))
+		if out, code := callProgram(t, "run shop.sql"); err != nil || code != 0 {
+			t.Fatal(err, out)
+		}
+		out, _ := callProgram(t, "cost shop --event-rate 500k --on ecs --json")
+		var got []estimate
+		if err := json.Unmarshal([]byte(out), &got); err != nil {
+			t.Fatal(err, out)
+		}
+		isOther := func(i cost.Item) bool { return i.Name != "S3: shuffle objects" }
+		return cost.Total(slices.DeleteFunc(got[0].Items, isOther))
+	}
+	const once = "SELECT a, max(b) b FROM t GROUP BY a"
+	one, two := price(once), price("SELECT b, count(*) FROM ("+once+") GROUP BY b")
+	if one == 0 || two != 2*one {
+		t.Errorf("one shuffle costs $%.2f, and two cost $%.2f", one, two)
 	}
 }
 

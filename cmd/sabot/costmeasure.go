@@ -30,6 +30,9 @@ func (c costCmd) observe(ctx context.Context, job *cost.Job) (string, error) {
 		return "", err
 	}
 	job.Postgres = job.Postgres || cost.HasSlot(manifest)
+	if job.Shuffles, err = cost.ShufflesOf(manifest); err != nil {
+		return "", err
+	}
 	state := cost.StateOf(manifest)
 	if c.StateSize == "" {
 		job.State.Bytes = state.Bytes

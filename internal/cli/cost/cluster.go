@@ -22,6 +22,8 @@ const (
 	// task.
 	workerMemtables = 0.2 * workerGiB * (1 << 30)
 	workerCache     = 5e9
+	// workerPool is the memory for the rows that a worker sends.
+	workerPool = workerMemtables / 8
 )
 
 // checkpoint returns the time between checkpoints, which fresh reads may shorten.
@@ -33,7 +35,8 @@ func (j Job) checkpoint(workers float64) time.Duration {
 	return interval
 }
 
-func (j Job) clusterRequests(workers float64) []Item {
+// ClusterRequests returns the S3 costs of a cluster of the given size, without storage.
+func (j Job) ClusterRequests(workers float64) []Item {
 	return j.processRequests(workers, leaseReads*readRequest)
 }
 
@@ -44,7 +47,6 @@ func (j Job) processRequests(workers, idleHour float64) []Item {
 	interval := j.checkpoint(workers)
 	checkpoints := min(perMonth(interval), j.events())
 	lookups, compactions := j.workerState(workers)
-	sent := j.Rate * interval.Seconds() * rowBytes / workers * (workers - 1) / workers
 	packs := workers
 	if j.isInline(workers) {
 		packs *= smallPacks
@@ -52,7 +54,7 @@ func (j Job) processRequests(workers, idleHour float64) []Item {
 	requests := (packs+1)*writeRequest + workers*lookups.dollars()
 	return append([]Item{
 		{"S3: requests for state", checkpoints*requests + idleHour*month.Hours()},
-		{"S3: shuffle objects", checkpoints * workers * shuffleObjects(sent, workers) * shuffleObjectPrice(workers)},
+		{"S3: shuffle objects", checkpoints * workers * j.shuffleObjects(workers) * shuffleObjectPrice(workers)},
 		{"S3: compactions", checkpoints * workers * compactions.dollars()},
 		{"S3: listing the input", perMonth(j.Watch) * j.pages() * writeRequest},
 	}, j.Mirror.items(j.Mirror.commits(j.Rate, rollAge))...)
@@ -83,17 +85,19 @@ func (j Job) workerState(workers float64) (lookups, compactions traffic) {
 	return lookups, compactions
 }
 
-// shuffleObjects returns the number of objects in which a worker sends some bytes during one
-// checkpoint.
-func shuffleObjects(bytes, workers float64) float64 {
-	if bytes <= maxInline {
-		return 0
+// shuffleObjects returns the number of objects that one worker sends during a checkpoint.
+func (j Job) shuffleObjects(workers float64) (objects float64) {
+	leaving := j.Rate * j.checkpoint(workers).Seconds() / workers * (workers - 1) / workers
+	for _, perEvent := range j.shuffles() {
+		if bytes := leaving * perEvent; bytes > maxInline {
+			objects += math.Ceil(bytes / fullShuffleObject(workers))
+		}
 	}
-	return math.Ceil(bytes / fullShuffleObject(workers))
+	return objects
 }
 
 func fullShuffleObject(workers float64) float64 {
-	return min(max((workers-1)*(1<<20), minFull), maxFull)
+	return min(max((workers-1)*(1<<20), minFull), maxFull, workerPool/3)
 }
 
 // shuffleObjectPrice returns the price of one write, and of a read by each of the other workers.

@@ -61,6 +61,9 @@ type Job struct {
 
 	State   State
 	Servers Servers
+	// Shuffles has the bytes per event of each stage that sends rows to another. If it is nil, the job
+	// shuffles each event once.
+	Shuffles []float64
 
 	Files         float64       // files in the watched S3 folder; 0 if the job watches none
 	NewFiles      float64       // files that arrive per hour, unless Rate is 0
@@ -182,17 +185,19 @@ func (j Job) slotMetrics() float64 {
 	return 0
 }
 
-// tasks returns the cost of two waves of n tasks in each checkpoint. A source task writes a shuffle
-// object, which every keyed task reads. A keyed task reads its state and writes a pack.
+// tasks returns the cost of waves of n tasks in each checkpoint. Before each shuffle, a task writes an
+// object, which every task of the next wave reads. A keyed task reads its state and writes a pack.
 func (j Job) tasks(n float64) []Item {
 	rounds := perMonth(taskRound)
-	calls := rounds * 2 * n
+	shuffles := float64(len(j.shuffles()))
+	calls := rounds * (1 + shuffles) * n
+	requests := writeRequest + max(1, shuffles)*(2*n*writeRequest+n*(n+1)*readRequest)
 	// A task may get another range of keys in each round, so its cache is of no use.
 	state, _ := j.State.share(n).invoke(j.Rate*taskRound.Seconds()/n, 0, 0)
 	seconds := shuffleFactor*j.events()/j.PerCPU + calls*invocationStart.Seconds() + rounds*n*state.seconds
 	return []Item{
 		{fmt.Sprintf("Lambda: %.0f tasks", n), seconds*(lambdaSecond()+j.diskSecond()) + calls*lambdaCall},
-		{"S3: requests of tasks", rounds * ((2*n+1)*writeRequest + n*(n+1)*readRequest + n*state.lookups.dollars())},
+		{"S3: requests of tasks", rounds * (requests + n*state.lookups.dollars())},
 		{"S3: compactions", rounds * n * state.compactions.dollars()},
 	}
 }
@@ -208,7 +213,7 @@ func (j Job) ECS() []Item {
 		discovery(coordinators),
 	}
 	j.Secrets += ecsTokens
-	return j.bill(items, j.clusterRequests(workers), j.sqlOnECS(),
+	return j.bill(items, j.ClusterRequests(workers), j.sqlOnECS(),
 		j.Network.ofTasks(coordinators+workers+j.Servers.Count),
 		cloudWatch(healthMetrics+scalingMetrics+j.slotMetrics(), healthMetrics+problemMetrics+2*scalingMetrics,
 			perMonth(reportInterval)))
@@ -222,7 +227,7 @@ func (j Job) Kubernetes() []Item {
 		{"EKS: the cluster, which other programs may share", hours * clusterHour},
 		{fmt.Sprintf("EC2: %d coordinators and %.0f workers", coordinators, workers),
 			(coordinators*coordinatorPodCPU + workers*workerCPU) * hours * nodeCPU},
-	}, j.clusterRequests(workers), j.Servers.onKubernetes(), j.Network.ofTasks(1))
+	}, j.ClusterRequests(workers), j.Servers.onKubernetes(), j.Network.ofTasks(1))
 }
 
 // events returns the number of events per month.
