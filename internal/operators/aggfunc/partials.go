@@ -1,6 +1,8 @@
 package aggfunc
 
 import (
+	"slices"
+
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
@@ -55,10 +57,11 @@ func (g *List) subtract(n int, cols []objstate.Column, slot uint32, from []objst
 	}
 }
 
-// MergeUnchecked merges rows[k] of from into slots[k], in the aggregates that cannot overflow.
+// MergeUnchecked merges the partial aggregate rows[k] of from into slots[k], in the aggregates that
+// cannot overflow.
 func (g *List) MergeUnchecked(cols []objstate.Column, slots []uint32, from []objstate.Column, rows []int32) {
 	for k, a := range g.aggs {
-		if g.checked[k] != nil {
+		if g.checked[k] != nil || CountsDistinct(g.specs[k]) {
 			continue
 		}
 		to, from := g.acc(k, cols), g.acc(k, from)
@@ -99,7 +102,11 @@ func (g *List) MergeSlots(cols []objstate.Column, i, j uint32, row int32) string
 		g.SubtractChecked(cols, i, cols, j)
 		return column
 	}
-	g.MergeUnchecked(cols, []uint32{i}, cols, []int32{int32(j)})
+	for k, a := range g.aggs {
+		if g.checked[k] == nil {
+			a.merge(g.acc(k, cols), i, g.acc(k, cols), j)
+		}
+	}
 	for k, marker := range g.markers { // only stored slots have it set, so the other merges ignore it
 		if g.isUnknown(k, cols, j) {
 			cols[marker].Ints[i] = 1
@@ -133,7 +140,7 @@ func IsPartial(b *batch.Batch) bool {
 
 // PartialColumns returns a batch of partial aggregates as accumulators, indexed by row. The last
 // column is the input row count. The result is valid until b is released.
-func PartialColumns(b *batch.Batch) []objstate.Column {
+func (g *List) PartialColumns(b *batch.Batch) []objstate.Column {
 	out := make([]objstate.Column, len(b.Cols))
 	for i, f := range b.Schema.Fields() {
 		c, v := &out[i], vector.Of(b.Cols[i])
@@ -150,6 +157,17 @@ func PartialColumns(b *batch.Batch) []objstate.Column {
 				c.Strings[row] = string(v.Bytes(row)) // a copy, because state may keep it
 			}
 		}
+	}
+	for k, a := range g.specs {
+		if !CountsDistinct(a) {
+			continue
+		}
+		end := len(g.Schema)
+		if k+1 < len(g.offsets) {
+			end = g.offsets[k+1]
+		}
+		// Placeholders keep the other accumulators at their offsets.
+		out = slices.Insert(out, g.offsets[k], make([]objstate.Column, end-g.offsets[k])...)
 	}
 	return out
 }

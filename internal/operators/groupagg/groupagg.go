@@ -173,7 +173,7 @@ func (r *hashAggregate) update(b *batch.Batch, rows []int32, slots []uint32, out
 // mergePartials merges a batch of partial aggregates, and releases it.
 func (r *hashAggregate) mergePartials(b *batch.Batch, out operator.Collector) error {
 	defer b.Release()
-	rows, from := r.all.Of(b), aggfunc.PartialColumns(b)
+	rows, from := r.all.Of(b), r.aggs.PartialColumns(b)
 	r.slots = r.keys.Slots(b.Hashes, b.Keys, rows, r.slots)
 	r.beforeUpdate(r.slots)
 	rows, slots, err := r.aggs.MergePartials(b, r.keys.Cols, r.slots, from, rows, out)

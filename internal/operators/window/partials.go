@@ -13,7 +13,7 @@ func (w *window) mergePartials(b *batch.Batch, out operator.Collector) error {
 	w.refired = nil
 	w.panes.beginPartials()
 	w.assign(b)
-	from := aggfunc.PartialColumns(b)
+	from := w.aggs.PartialColumns(b)
 	w.countPartlyLate(from[len(from)-1].Ints, out)
 	w.scatter(b)
 	if err := w.withdrawTargets(out); err != nil {

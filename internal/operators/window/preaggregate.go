@@ -19,15 +19,22 @@ import (
 // shuffle between workers, it reduces a lane's rows to one row of accumulators per key and pane.
 // The downstream window or group aggregation merges these partial aggregates.
 //
+// A count(DISTINCT x) has no partial aggregate. The first row with each value is sent as it is, and
+// only the repeats, which cannot change that count, are reduced.
+//
 // Between workers, every row passes through the bucket, so sending fewer rows saves both requests
 // and CPU time. Within one worker, combining would only do the aggregation's work twice.
 type PreAggregator struct {
-	aggs   *aggfunc.List     // the operator's aggregates, followed by a row count
+	aggs   *aggfunc.List     // the operator's aggregates without distinct counts, then a row count
 	bounds *calendar.Windows // nil without windows
 	schema *arrow.Schema
 	panes  []*partialPane
 	starts timeIndex // maps a start time to an index into panes
 	free   []*objstate.Table
+
+	repeats   *aggfunc.Repeats
+	firsts    []*batch.Batch // the rows that are not repeats
+	unreduced int64          // number of these rows
 
 	rowsIn, rowsOut int64 // input and output rows since the last Take
 	bytes           int64 // estimated size of the output rows
@@ -46,7 +53,7 @@ type partialPane struct {
 }
 
 // NewPreAggregator returns a PreAggregator for the input of n. It returns nil unless n computes
-// commutative aggregates over append-only input.
+// commutative aggregates and distinct counts over append-only input.
 func NewPreAggregator(n *operator.Node) *PreAggregator {
 	if p := newPreAggregator(n); p != nil && p.aggs.Commutative() {
 		return p
@@ -68,9 +75,15 @@ func newPreAggregator(n *operator.Node) *PreAggregator {
 			return nil // opening the window operator reports the error
 		}
 	}
-	specs = append(slices.Clone(specs), plan.Agg{Func: plan.CountAgg, Name: aggfunc.RowsColumn})
-	p.aggs, err = aggfunc.NewList(specs, n.In[0].Columns, of)
+	merged := append(slices.Clone(specs), plan.Agg{Func: plan.CountAgg, Name: aggfunc.RowsColumn})
+	for k, name := range plan.StateNames(merged) { // a default name depends on the position
+		merged[k].State = name
+	}
+	p.aggs, err = aggfunc.NewList(slices.DeleteFunc(merged, aggfunc.CountsDistinct), n.In[0].Columns, of)
 	if err != nil {
+		return nil
+	}
+	if p.repeats = p.aggs.NewRepeats(specs); p.repeats == nil {
 		return nil
 	}
 	p.varWidth = slices.ContainsFunc(p.aggs.Schema, func(f arrow.Field) bool { return types.IsString(f.Type) })
@@ -98,19 +111,27 @@ func (p *PreAggregator) Add(b *batch.Batch) bool {
 	if p.pause > 0 || len(p.panes) >= maxPanes || b.Signs != nil {
 		return false
 	}
+	if p.unreduced > max(trialRows, p.rowsIn/2) {
+		return false
+	}
 	if _, err := p.aggs.Bind(b, noDeadLetters{}); err != nil || !p.aggs.SmallValues() {
 		return false
 	}
 	p.assign(b)
+	p.repeats.Bind(b)
 	kept := p.rowsOut
-	for _, s := range p.panes {
+	var firsts []int32
+	for pane, s := range p.panes {
 		if len(s.rows) == 0 {
 			continue
 		}
 		before := s.t.Size()
 		p.slots = s.t.Slots(b.Hashes, b.Keys, s.rows, p.slots)
-		p.aggs.UpdateChecked(s.t.Cols, s.rows, p.slots) // small values do not overflow
-		p.aggs.UpdateUnchecked(s.t.Cols, s.rows, p.slots)
+		var n int
+		if n, firsts = p.repeats.Separate(uint32(pane), s.rows, p.slots, firsts); n > 0 {
+			p.aggs.UpdateChecked(s.t.Cols, s.rows[:n], p.slots[:n]) // small values do not overflow
+			p.aggs.UpdateUnchecked(s.t.Cols, s.rows[:n], p.slots[:n])
+		}
 		p.rowsIn, p.rowsOut = p.rowsIn+int64(len(s.rows)), p.rowsOut+int64(s.t.Size()-before)
 	}
 	// Estimate the size of the new groups from the average input row.
@@ -121,9 +142,26 @@ func (p *PreAggregator) Add(b *batch.Batch) bool {
 		}
 		p.bytes += (p.rowsOut - kept) * size
 	}
-	b.Release()
+	p.keepFirsts(b, firsts)
 	return true
 }
+
+// keepFirsts copies some rows of b for Take, and releases b.
+func (p *PreAggregator) keepFirsts(b *batch.Batch, rows []int32) {
+	if len(rows) == 0 {
+		b.Release()
+		return
+	}
+	slices.Sort(rows)
+	b = batch.Compact(batch.Select(b, rows))
+	p.firsts = append(p.firsts, b)
+	p.unreduced += int64(b.N)
+	p.bytes += b.Bytes()
+}
+
+// trialRows is the number of rows with new values after which at least half of all rows must have
+// been repeats. Otherwise the search for repeats stops until the next Take.
+const trialRows = 1 << 16
 
 // maxPanes limits the number of panes. Each has its own table, which is wasteful for many sparse
 // panes, as when days of history are replayed into one-second windows.
@@ -144,7 +182,8 @@ func (p *PreAggregator) assign(b *batch.Batch) {
 		s.rows = s.rows[:0]
 	}
 	if p.bounds == nil {
-		p.pane(0).rows = p.all.First(b.N)
+		s := p.pane(0)
+		s.rows = append(s.rows, p.all.First(b.N)...) // a copy, because Add modifies it
 		return
 	}
 	var s *partialPane
@@ -179,13 +218,17 @@ func (p *PreAggregator) pane(from int64) *partialPane {
 }
 
 // Bytes estimates the size of the buffered partial aggregates.
-func (p *PreAggregator) Bytes() int64 { return p.bytes }
+func (p *PreAggregator) Bytes() int64 { return p.bytes + p.repeats.Bytes() }
 
-// Take removes and returns the partial aggregates, which the caller must release. If
+// Take removes and returns the first rows and the partial aggregates. The caller releases them. If
 // pre-aggregation did not at least halve the row count, it pauses with exponential backoff.
 func (p *PreAggregator) Take() (out []*batch.Batch) {
+	out, p.firsts = p.firsts, nil
+	p.repeats.Reset()
 	for _, s := range p.panes {
-		out = append(out, p.build(s))
+		if b := p.build(s); b != nil {
+			out = append(out, b)
+		}
 		s.t.Reset()
 		p.free = append(p.free, s.t)
 	}
@@ -194,24 +237,37 @@ func (p *PreAggregator) Take() (out []*batch.Batch) {
 	switch {
 	case p.pause > 0:
 		p.pause--
-	case p.rowsOut > p.rowsIn/2:
+	case p.rowsOut+p.unreduced > p.rowsIn/2:
 		p.backoff = min(2*p.backoff+1, maxPause)
 		p.pause = p.backoff
 	default:
 		p.backoff = 0
 	}
 	p.rowsIn, p.rowsOut, p.bytes = 0, 0, 0
+	p.unreduced = 0
 	return out
 }
 
 // maxPause is the longest backoff, in calls of Take.
 const maxPause = 63
 
-// build converts a pane to a batch.
+// build converts a pane to a batch, or returns nil if it has reduced no rows.
 func (p *PreAggregator) build(s *partialPane) *batch.Batch {
 	n := s.t.Size()
+	used := make([]int32, 0, n) // a group is empty if none of its rows was a repeat
+	for slot, rows := range s.t.Cols[len(p.aggs.Schema)-1].Ints[:n] {
+		if rows > 0 {
+			used = append(used, int32(slot))
+		}
+	}
+	if len(used) == 0 {
+		return nil
+	}
 	out := aggfunc.PartialBatch(p.schema, s.t.Cols, n)
 	out.Hashes, out.Keys = s.t.AppendKeys(nil, out.Keys)
 	out.Times = slices.Repeat([]int64{s.from}, n)
+	if len(used) < n {
+		return batch.Compact(batch.Select(out, used))
+	}
 	return out
 }

@@ -32,6 +32,9 @@ func TestPartialsMatchRows(t *testing.T) {
 			w := &optest.RowGenerator{R: r, Feed: optest.NewFeed(t, in, 0), Keys: 4}
 			n := &operator.Node{In: []operator.RowType{{Columns: in, Timed: true, Key: []string{"key"}}}, Spec: &plan.Node{Name: "a", Kind: kind}}
 			aggs := commutativeAggs(r, n)
+			if seed%2 == 1 {
+				aggs = withDistinctCounts(r, in, aggs)
+			}
 			if kind == plan.KindAggregate {
 				n.Spec.Aggregate = &plan.AggregateSpec{Aggs: aggs}
 			} else {
@@ -65,6 +68,9 @@ func TestPartialsMatchRows(t *testing.T) {
 				}
 				for range r.IntN(5) {
 					rows := w.Rows()
+					if seed%2 == 1 {
+						rows = withRepeats(r, rows)
+					}
 					do(ops[0].Batch(0, w.Feed.Batch(rows, nil), want))
 					if b := w.Feed.Batch(rows, nil); !partials.Add(b) {
 						do(ops[1].Batch(0, b, got))
@@ -222,6 +228,49 @@ func commutativeAggs(r *rand.Rand, n *operator.Node) (aggs []sabot.Agg) {
 	}
 	r.Shuffle(len(aggs), func(i, j int) { aggs[i], aggs[j] = aggs[j], aggs[i] })
 	return slices.Clip(aggs[:1+r.IntN(6)])
+}
+
+// withDistinctCounts inserts distinct counts at random places, and removes sums that may overflow.
+func withDistinctCounts(r *rand.Rand, in *arrow.Schema, aggs []sabot.Agg) []sabot.Agg {
+	aggs = slices.DeleteFunc(aggs, func(a sabot.Agg) bool {
+		return (a.Func == plan.SumAgg || a.Func == plan.AvgAgg) && a.Column != "d"
+	})
+	for i := range 1 + r.IntN(3) {
+		a := plan.Agg{Func: plan.CountAgg, Distinct: true, Column: in.Field(r.IntN(in.NumFields())).Name,
+			Filter: optest.TestFilters()[r.IntN(4)].Expr, Name: fmt.Sprint("distinct", i)}
+		aggs = slices.Insert(aggs, r.IntN(len(aggs)+1), a)
+	}
+	return aggs
+}
+
+// withRepeats returns copies of a few rows, each with one value of another row.
+func withRepeats(r *rand.Rand, rows []optest.Row) (out []optest.Row) {
+	for _, other := range rows {
+		row := rows[r.IntN(min(2, len(rows)))]
+		row.Vals = slices.Clone(row.Vals)
+		column := r.IntN(len(row.Vals))
+		row.Vals[column] = other.Vals[column]
+		out = append(out, row)
+	}
+	return out
+}
+
+func BenchmarkRepeats(b *testing.B) {
+	in := arrow.NewSchema([]arrow.Field{{Name: "key", Type: types.Int64}, {Name: "i", Type: types.Int64}}, nil)
+	aggs := []plan.Agg{{Func: plan.CountAgg, Distinct: true, Column: "i", Name: "n"}}
+	partials := NewPreAggregator(&operator.Node{In: []operator.RowType{{Columns: in, Key: []string{"key"}}},
+		Spec: &plan.Node{Kind: plan.KindAggregate, Aggregate: &plan.AggregateSpec{Aggs: aggs}}})
+	var rows []optest.Row
+	for i := range int64(8192) {
+		rows = append(rows, optest.Row{Vals: []any{i % 2, i % 1000}})
+	}
+	input := optest.NewFeed(b, in, 0).Batch(rows, nil)
+	defer input.Release()
+	for b.Loop() {
+		input.Retain()
+		partials.Add(input)
+	}
+	b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N*len(rows)), "ns/row")
 }
 
 // aggregations are the kinds that accept partial aggregates.

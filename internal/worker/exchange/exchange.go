@@ -75,7 +75,7 @@ type Combiner interface {
 	Add(*batch.Batch) bool
 	// Bytes returns the size of the partial aggregates.
 	Bytes() int64
-	// Take removes the partial aggregates. They have keys and event times.
+	// Take removes the partial aggregates, and any input rows that it could not reduce. All have keys.
 	Take() []*batch.Batch
 }
 

@@ -9,6 +9,7 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/operators/aggfunc"
 	"github.com/sabot-stream/sabot/internal/worker/pack"
 	"github.com/sabot-stream/sabot/timers"
 )
@@ -217,10 +218,15 @@ func (s *Sender) flushAll() error {
 
 func (s *Sender) flushCombiner() (err error) {
 	for _, b := range s.combiner.Take() {
-		if err != nil {
+		switch {
+		case err != nil:
 			b.Release()
-		} else {
+		case aggfunc.IsPartial(b):
 			err = s.route(b, true)
+		default:
+			if b, err = withoutDictionaries(b, s.in.Schema); err == nil {
+				err = s.routeRows(b)
+			}
 		}
 	}
 	return err
