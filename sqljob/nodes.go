@@ -95,7 +95,7 @@ func (c *compiler) lower(q *result) (err error) {
 		}
 	}
 	lowered := c.target.Lower(lower.Query{Columns: q.binder.Columns, Root: q.optimized, Prefix: q.Prefix, Inputs: inputs,
-		Timing: q.timing(), TTL: q.ttl()})
+		Timing: q.timing(), TTL: q.ttl(), MaySpread: true})
 	q.cause = lowered.Rows.Cause()
 	if q.root, err = lowered.Rows.Node(); err != nil {
 		return err

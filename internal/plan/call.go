@@ -54,7 +54,19 @@ type Function struct {
 	Impl       any // nil: the function is unknown
 	Immutable  bool
 	KeepsState bool // see ProcessCall
+	Spreads    bool // the append-only rows of a source pass Spread before they are called
 }
+
+// spreadKey is the temporary column of Spread.
+const spreadKey = "_spread"
+
+// Spread returns the steps that deal append-only rows evenly to all lanes, whatever their values.
+func Spread() []Spec {
+	return []Spec{ArrivalSpec{Position: spreadKey}, KeyBySpec{Columns: []string{spreadKey}}, DropColumns(spreadKey)}
+}
+
+// BeginsSpread reports whether n is the first step of Spread.
+func (n *Node) BeginsSpread() bool { return n.Arrival != nil && n.Arrival.Position == spreadKey }
 
 // LiftCalls returns the steps that replace a filter, a projection or an unnest whose expressions call external
 // functions: an operator for each call, the spec itself over their answers, and the removal of these. It returns

@@ -24,6 +24,8 @@ type Function struct {
 	Result         arrow.DataType
 	ParseJSON      bool          // jsonb values are Python objects instead of text
 	Timeout        time.Duration // for one row
+
+	cost callCost
 }
 
 // slice is SLICE_SECONDS of the runner: how long the earlier rows of a request may take.
@@ -46,9 +48,9 @@ func (f *Function) shapeOf(t arrow.DataType) *Shape {
 	return ShapeOf(t, Conversions{ParseJSON: f.ParseJSON})
 }
 
-// Call implements udf.Caller.
-func (f *Function) Call(ctx context.Context, arguments []string) ([]udf.Answer, error) {
-	answers := make([]udf.Answer, 0, len(arguments))
+// callInOrder uses one interpreter at a time. It appends to answers, which must be empty and have
+// the capacity for all rows.
+func (f *Function) callInOrder(ctx context.Context, arguments []string, answers []udf.Answer) error {
 	// After a crash, the rows of the lost request are sent one by one. Unlike bisection, that loses
 	// only one more interpreter, and waits for only one more timeout.
 	searching := false
@@ -60,7 +62,7 @@ func (f *Function) Call(ctx context.Context, arguments []string) ([]udf.Answer, 
 		response, lost, err := f.exchange(ctx, f.define, f.encodeRequest(rows), f.Timeout, searching)
 		switch {
 		case err != nil:
-			return answers, err
+			return err
 		case lost == nil:
 			answers = f.appendAnswers(answers, response)
 		case searching:
@@ -70,7 +72,7 @@ func (f *Function) Call(ctx context.Context, arguments []string) ([]udf.Answer, 
 			searching = true
 		}
 	}
-	return answers, nil
+	return nil
 }
 
 func (f *Function) encodeRequest(rows []string) []byte {

@@ -25,6 +25,7 @@ type External struct {
 	Handler BatchHandler
 	// KeepsState lets a process function continue with the state of its other versions.
 	KeepsState bool
+	Spreads    bool // as in plan.Function
 }
 
 func (f *External) code() Code {
@@ -45,7 +46,7 @@ func (f *External) InPlan() plan.Function {
 	if f == nil {
 		return plan.Function{}
 	}
-	return plan.Function{Impl: f, Immutable: f.Immutable, KeepsState: f.KeepsState}
+	return plan.Function{Impl: f, Immutable: f.Immutable, KeepsState: f.KeepsState, Spreads: f.Spreads}
 }
 
 // Code is the code of an external function.
@@ -78,6 +79,19 @@ func ReportProgress(ctx context.Context) {
 	if report, ok := ctx.Value(progressKey{}).(func()); ok {
 		report()
 	}
+}
+
+type lanesKey struct{}
+
+// WithLanes returns a context under which Caller.Call may use up to n cores.
+func WithLanes(ctx context.Context, n int) context.Context {
+	return context.WithValue(ctx, lanesKey{}, n)
+}
+
+// Lanes returns the number from WithLanes, and at least 1.
+func Lanes(ctx context.Context) int {
+	n, _ := ctx.Value(lanesKey{}).(int)
+	return max(1, n)
 }
 
 // Answer is the outcome of a call for one row.

@@ -207,7 +207,11 @@ func (fs *Functions) asProcess(script string, f *binder.Function, o *Options) {
 }
 
 func (fs *Functions) inPython(script string, f *binder.Function, o *Options) {
-	p := decodePython(script, f, o, option.Fields{})
+	var spreads bool
+	p := decodePython(script, f, o, option.Fields{"spread": &spreads})
+	if spreads { // a statement keeps its plan until the ID of a function changes
+		p.version += " spread"
+	}
 	// The casts of SQL convert such values from and to text, because they know the session time zone.
 	asText := func(t arrow.DataType, applies func(arrow.DataType) bool) arrow.DataType {
 		return types.MapLeaves(t, func(leaf arrow.DataType) arrow.DataType {
@@ -221,6 +225,7 @@ func (fs *Functions) inPython(script string, f *binder.Function, o *Options) {
 	f.Result = asText(f.Result, python.IsOnlyText)
 	Externalize(f, p.version)
 	f.External.InFlight = p.rows
+	f.External.Spreads = spreads
 	f.External.Caller = &python.Function{Pool: fs.pool(), ID: f.External.ID, Name: f.Name.Name, Body: f.Code,
 		Handler: p.handler, Arguments: f.Arguments, Result: f.Result, ParseJSON: f.ParseJSON, Timeout: p.timeout}
 }

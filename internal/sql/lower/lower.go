@@ -19,6 +19,8 @@ type Query struct {
 	// Inputs has the rows of the tables that the plan has already, by their ID. The other tables need a Source.
 	Inputs map[string]*plan.Node
 	TTL    time.Duration // bounds the state that has no other bound; 0: none
+	// MaySpread is set if the plan can run on several lanes; see plan.Function.Spreads.
+	MaySpread bool
 }
 
 // Result describes the operators of a Query.
@@ -51,6 +53,7 @@ type lowering struct {
 // Lower adds the operators of a query. Result.Rows has the first error.
 func (t Target) Lower(q Query) Result {
 	t.ttl = q.TTL
+	t.maySpread = q.MaySpread
 	l := &lowering{
 		Target:  t,
 		Query:   q,

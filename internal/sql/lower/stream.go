@@ -17,7 +17,8 @@ type Target struct {
 	// Admit may refuse an operator before it is added. It may be nil.
 	Admit func(plan.Spec) error
 
-	ttl time.Duration // of the Query that is being lowered
+	ttl       time.Duration // of the Query that is being lowered
+	maySpread bool          // likewise
 }
 
 // Stream is a node of the target, or the first error on the way to it. A step after an error adds nothing.
@@ -96,10 +97,23 @@ func (s Stream) Then(specs ...plan.Spec) Stream {
 		steps, err := plan.LiftCalls(spec, s.target.Function)
 		s = s.failing(err)
 		for _, step := range steps {
-			s = s.target.Add(step, s)
+			s = s.target.Add(step, s.spreadFor(step))
 		}
 	}
 	return s
+}
+
+// spreadFor shuffles the rows of a source if the next step calls a function that asks for that.
+func (s Stream) spreadFor(step plan.Spec) Stream {
+	n, _ := step.(plan.Named)
+	call, isCall := n.Spec.(plan.CallSpec)
+	if !isCall || s.err != nil || !s.target.maySpread || !s.target.Function(call.Function).Spreads {
+		return s
+	}
+	if s.rowType().Changelog || s.target.Builder.IsShuffled(s.node) { // their key spreads these rows
+		return s
+	}
+	return s.Then(plan.Spread()...)
 }
 
 // failing returns s with an error, unless it has one already. err may be nil.

@@ -187,6 +187,7 @@ func (b *builder) target(ctx context.Context, n *planner.Node, l *lane, to map[i
 				defer b.pacer.startCall(spec.ID)()
 			}
 			ctx := udf.WithJournal(ctx, b.set.journal, max(b.manifest.Epoch, uint64(l.passed)))
+			ctx = udf.WithLanes(ctx, b.opt.Lanes)
 			began := b.opt.Clock.Now()
 			err := f(udf.WithProgress(ctx, progressed), b.env(), b.set.clients.Of(spec.Name))
 			if base.KindOf(err) == base.Retry {
