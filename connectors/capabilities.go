@@ -33,6 +33,9 @@ type SourceCapabilities struct {
 	// Extends reports whether a split still begins with the data that it had, given two values of its Version.
 	// If it is nil, only equal versions do.
 	Extends func(was, now string) bool
+	// WholeOf is set by a source that honors DescribeRequest.MayDivide. It returns the split of which
+	// a split is a part, or else its argument. A part has the Version of the whole.
+	WholeOf func(SplitID) SplitID
 	// Transient means that committed rows cannot be read again, as from an HTTP endpoint. A dry run does
 	// not read the source, and a recovery reports its newer rows as lost.
 	Transient bool

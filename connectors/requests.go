@@ -52,6 +52,9 @@ type DescribeRequest struct {
 	Starting bool   // the job is starting, so all known positions are final
 	SkipLost bool   // the user accepts the loss of deleted rows
 	Lookup   bool   // the source is a lookup table, whose position is never stored
+	// MayDivide means that no result depends on the order of the rows, so the source may return a new
+	// split in parts, which are read in parallel. It must list these in the order of their rows.
+	MayDivide bool
 	// ColumnsOnly is set if the schema serves only to compile SQL, and the source will be described again
 	// before it is read. The source may then omit the identity and the encodings of its columns.
 	ColumnsOnly bool

@@ -61,7 +61,8 @@ func (s Source) guard(
 	if s.Watch <= 0 || s.isText(path) { // text positions already have a running checksum
 		g.hashFrom = time.Now().Add(sumDelay)
 	}
-	if g.sum == "" && v.tag == "" && v.size > 2*endBytes && v.size <= maxSumBytes {
+	// Each part of a divided file would have to hash all of it.
+	if g.sum == "" && v.tag == "" && s.part.isWhole() && v.size > 2*endBytes && v.size <= maxSumBytes {
 		g.unhashed, g.hash = io.NewSectionReader(in, 0, in.Size()), xxh3.New()
 	}
 	return g

@@ -24,14 +24,15 @@ type parquetReader struct {
 	check      typeCheck
 	opts       parquet.ScanOptions
 	pace       connectors.Pace
-	row, total int64
+	row        int64              // the next row, counted from the beginning of the file
+	first, end int64              // the rows of the split
 	rec        arrow.RecordBatch  // unread rest of the current batch
 	selection  []int32            // rows of rec that passed the filter; nil without a filter
 	floors     parquet.TimeFloors // of the time column
 }
 
 func openParquet(
-	path string, in input, schema, checked *arrow.Schema, req connectors.OpenRequest, at connectors.Position,
+	path string, p part, in input, schema, checked *arrow.Schema, req connectors.OpenRequest, at connectors.Position,
 ) (*parquetReader, error) {
 	row, err := rowPosition(path, at)
 	if err != nil {
@@ -48,7 +49,11 @@ func openParquet(
 	if err != nil {
 		return nil, err
 	}
+	from, to := p.groups(f.NumRowGroups())
+	first, end := f.RowsBefore(from), f.RowsBefore(to)
+	row = max(row, first)
 	o := parquet.ScanOptions{StartRow: row, MaxRows: req.MaxRows, Remote: remoteFileOf(in)}
+	o.OmitGroups = f.NumRowGroups() - to
 	o.Dictionaries = req.Dictionaries && req.Predicate == nil
 	var floors parquet.TimeFloors
 	for _, c := range check.addTo(schema) {
@@ -65,7 +70,7 @@ func openParquet(
 	}
 	s, err := f.Scan(o)
 	return &parquetReader{path: path, in: in, scanner: s, schema: schema, check: check, opts: o, pace: req.Pace,
-		row: row, total: f.NumRows(), floors: floors}, err
+		row: row, first: first, end: end, floors: floors}, err
 }
 
 // pushDownFilter adds the job's filter to a scan, unless it reads a column that is not stored in
@@ -114,7 +119,8 @@ func (r *parquetReader) Read(ctx context.Context) (c connectors.Chunk, err error
 	}
 	part := takeRows(&r.rec, r.pace.Limit(r.opts.MaxRows), 2*batch.MaxBytes)
 	r.row += part.NumRows()
-	c.After, c.Done = connectors.Position(fmt.Sprintf("row %d", r.row)), float64(r.row)/float64(max(1, r.total))
+	c.After = connectors.Position(fmt.Sprintf("row %d", r.row))
+	c.Done = float64(r.row-r.first) / float64(max(1, r.end-r.first))
 	c.NotBefore = r.floors.From(r.row)
 	c.Selection, r.selection = batch.SplitSelection(r.selection, int(part.NumRows()))
 	if c.Rows, err = r.check.convert(part, r.schema, r.opts.Dictionaries); err != nil {
@@ -137,7 +143,7 @@ func takeRows(rec *arrow.RecordBatch, maxRows int, maxBytes int64) arrow.RecordB
 
 // Lag implements connectors.Lagger. Only the prefetcher calls it, between reads.
 func (r *parquetReader) Lag() connectors.Lag {
-	return connectors.Lag{Rows: max(0, r.total-r.row), Bytes: -1, Behind: -1}
+	return connectors.Lag{Rows: max(0, r.end-r.row), Bytes: -1, Behind: -1}
 }
 
 // Close implements connectors.Reader.

@@ -140,6 +140,9 @@ func (s Source) openSplit(ctx context.Context, req connectors.OpenRequest) (conn
 	if err != nil {
 		return nil, err
 	}
+	if p, ok := file.Reader.(*parquetReader); ok { // a part begins in the middle of its file
+		counted = p.row
+	}
 	r := &constantReader{guardedReader: file, schema: schema, counted: counted}
 	r.counts = schema.HasField(RowColumn) && s.hasMetadata(RowColumn)
 	r.more = func(n int) (map[string]arrow.Array, error) { return s.constantsOf(path, schema, absent, n) }

@@ -14,7 +14,7 @@ import (
 // Redecode implements connectors.Redecoder.
 func (s Source) Redecode(ctx context.Context, req connectors.OpenRequest) (
 	connectors.RedecodeFunc, error) {
-	path := string(req.Split.ID)
+	path := string(wholeOf(req.Split.ID))
 	if _, err := s.partitionsOf(path, req.Schema, 1); err != nil {
 		return nil, err
 	}

@@ -57,6 +57,7 @@ type Source struct {
 	described *arrow.Schema       // their types
 	observe   func(record []byte) // takes the sampled records in place of type inference
 	bucket    *bucketCall         // set by connect
+	part      part                // of the file that is read; set by Open
 	isQueried bool                // set by Current: the rows serve only one query
 }
 
@@ -92,6 +93,7 @@ func (s Source) Capabilities() connectors.SourceCapabilities {
 		Archives:      true,
 		Fixed:         s.isOneFile(),
 		Extends:       extendsVersion,
+		WholeOf:       wholeOf,
 		OrderedSplits: true,
 		StrictOrder:   s.Order != "",
 		Changes:       s.Debezium,
@@ -102,11 +104,19 @@ func (s Source) Capabilities() connectors.SourceCapabilities {
 // Describe implements connectors.Source.
 func (s Source) Describe(ctx context.Context, req connectors.DescribeRequest) (
 	schema *arrow.Schema, splits []connectors.Split, err error) {
+	var divided dividedFiles
+	if req.Known != nil {
+		req.Known = new(*req.Known)
+		req.Known.Splits, divided = joinParts(req.Known.Splits)
+	}
 	err = s.connected(ctx, nil, func(s Source) (err error) {
 		schema, splits, err = s.describe(ctx, req)
+		if err == nil && req.MayDivide && s.Watch <= 0 { // the parts of watched files would fill the manifest
+			splits, err = s.divide(ctx, req.Known, splits)
+		}
 		return err
 	})
-	return schema, splits, err
+	return schema, divided.restore(splits), err
 }
 
 func (s Source) describe(ctx context.Context, req connectors.DescribeRequest) (
@@ -296,6 +306,7 @@ func (s Source) Open(ctx context.Context, req connectors.OpenRequest) (connector
 	if strings.HasPrefix(req.Split.Version, streamVersion) {
 		return s.openStream(req)
 	}
+	req.Split.ID, s.part = cutPart(req.Split.ID)
 	r, err := s.openPrefetched(ctx, req)
 	switch {
 	case err != nil && s.Watch > 0:
@@ -371,6 +382,9 @@ func (s Source) openFile(
 	if err := s.checkChanges(path, f); err != nil {
 		return nil, err
 	}
+	if f != Parquet && !s.part.isWhole() { // each part would return all rows
+		return nil, invalidf("%s was a Parquet file when the job found it, but has the format %s now", path, f)
+	}
 	changed, err := was.changes(in)
 	if err != nil {
 		return nil, fmt.Errorf("open %s: %w", path, err)
@@ -386,7 +400,7 @@ func (s Source) openFile(
 	}
 	switch f {
 	case Parquet:
-		return openParquet(path, in, formats.Marked(schema, s.Schema), s.checkedColumns(req), req, at)
+		return openParquet(path, s.part, in, formats.Marked(schema, s.Schema), s.checkedColumns(req), req, at)
 	case Avro:
 		return s.openAvro(path, in, schema, req, at)
 	case Arrow:

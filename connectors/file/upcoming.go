@@ -51,7 +51,7 @@ func (s Source) requestUpcoming(req connectors.OpenRequest) {
 	for _, split := range req.Upcoming[:min(len(req.Upcoming), maxUpcomingFiles)] {
 		path := string(split.ID)
 		v, err := parseVersion(split.Version)
-		if err != nil || v.tag == "" || split.Ended {
+		if err != nil || v.tag == "" || split.Ended || wholeOf(split.ID) != split.ID {
 			continue
 		}
 		if _, ok := c.cached(path, v); !ok {

@@ -42,10 +42,14 @@ const (
 
 // Discover implements connectors.Discoverer.
 func (s Source) Discover(ctx context.Context, env connectors.DiscoverRequest) (found connectors.Discovery, err error) {
+	var divided dividedFiles // by an earlier start without Watch
+	env.Known.Splits, divided = joinParts(env.Known.Splits)
 	err = s.connected(ctx, env.SharedClient, func(s Source) (err error) {
 		found, err = s.discover(ctx, env)
 		return err
 	})
+	found.Splits = divided.restore(found.Splits)
+	found.Pinned = partIDs(found.Splits)
 	return found, err
 }
 

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/plan"
 )
 
@@ -21,7 +22,8 @@ type Progress struct {
 // Listing holds the splits that a new reader of some input gets.
 type Listing struct {
 	Splits  []*pb.Split
-	Extends func(was, now string) bool // as in connectors.SourceCapabilities
+	Extends func(was, now string) bool                  // as in connectors.SourceCapabilities
+	WholeOf func(connectors.SplitID) connectors.SplitID // likewise; Splits has no parts
 }
 
 // IsRepeatable reports whether a stored source can provide its rows again even if input has
@@ -61,7 +63,11 @@ func WhyExpired(source *plan.Node, progress Progress, listing *Listing) (string,
 		if s.Position == "" && !progress.Whole { // it has not been read
 			continue
 		}
-		if why := listing.expiredIn(source, s, listed[s.Id]); why != "" {
+		id := s.Id
+		if listing.WholeOf != nil {
+			id = string(listing.WholeOf(connectors.SplitID(id)))
+		}
+		if why := listing.expiredIn(source, s, listed[id]); why != "" {
 			return why, nil
 		}
 	}

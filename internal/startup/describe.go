@@ -223,6 +223,7 @@ func (d *inputDescriber) request(n *plan.Node, known *connectors.Known) connecto
 	d.req.Source = n.TableName()
 	req := d.req
 	req.Known = known
+	req.MayDivide = mayDivide(d.plan, n)
 	if len(twinsOf(d.plan, n)) > 1 || slices.ContainsFunc(d.standIns, n.IsTwinOf) {
 		req.Twins = d.twins.Of(n.TableName())
 	}

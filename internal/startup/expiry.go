@@ -66,7 +66,8 @@ func listAll(ctx context.Context, env *Env, p *plan.Plan, source connectors.Sour
 	if err != nil {
 		return nil // as when no file is left
 	}
-	return &edit.Listing{Splits: storedSplits(splits), Extends: source.Capabilities().Extends}
+	caps := source.Capabilities()
+	return &edit.Listing{Splits: storedSplits(splits), Extends: caps.Extends, WholeOf: caps.WholeOf}
 }
 
 // lostByStartingOver describes the results of old whose state stems from input that may have

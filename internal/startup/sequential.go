@@ -21,7 +21,10 @@ func orderSplits(manifest *pb.Manifest, p *plan.Plan) {
 		}
 		twins := twinsOf(p, n)
 		// Twins that share a reader must agree on the order.
-		checkpoint.SetSequential(src, slices.ContainsFunc(twins, func(x *plan.Node) bool { return isSequential(p, x) }))
+		checkpoint.SetSequential(src, slices.ContainsFunc(twins, func(x *plan.Node) bool {
+			// An edit may have made the order matter while the parts of a split were being read.
+			return isSequential(p, x) || (hasOpenParts(manifest, x) && needsOrder(p, x))
+		}))
 		src.ChangeLog, src.Twins = "", ""
 		if capture := connectors.OfSource(n.Impl).Capture; capture != nil {
 			src.ChangeLog = capture.Log // which keeps its tables at the same point
@@ -51,6 +54,56 @@ func isSequential(p *plan.Plan, source *plan.Node) bool {
 	timed := p.WatermarksOf(source).Timed()
 	lastWins := caps.Changes || feedsUpserts(p, source)
 	return caps.OrderedSplits && (lastWins || (caps.StrictOrder && !timed))
+}
+
+// mayDivide returns connectors.DescribeRequest.MayDivide for a source. Twins get the same answer,
+// because they share a reader only for equal splits.
+func mayDivide(p *plan.Plan, source *plan.Node) bool {
+	if connectors.OfSource(source.Impl).WholeOf == nil {
+		return false
+	}
+	isInPlan := false
+	for _, n := range p.Nodes {
+		if n.Source == nil || n.TableName() != source.TableName() {
+			continue
+		}
+		if needsOrder(p, n) {
+			return false
+		}
+		isInPlan = true
+	}
+	return isInPlan
+}
+
+// needsOrder reports whether the rows of each split of a source must arrive in their order.
+func needsOrder(p *plan.Plan, source *plan.Node) bool {
+	caps := connectors.OfSource(source.Impl)
+	if caps.IsChangelog() || caps.StrictOrder {
+		return true
+	}
+	// The first part of a sorted file would hold back the watermark, and keep all later windows open.
+	if p.WatermarksOf(source).Timed() {
+		return true
+	}
+	isOrdered := func(sink *plan.Node) bool {
+		c := connectors.OfSink(sink.Impl)
+		return c.Ordered || !c.Parts // a folder of files has no order, but a terminal or a callback shows one
+	}
+	return p.NeedsOrder(source, isOrdered) != nil
+}
+
+// hasOpenParts reports whether a source has yet to finish a split that it has divided.
+func hasOpenParts(manifest *pb.Manifest, source *plan.Node) bool {
+	wholeOf := connectors.OfSource(source.Impl).WholeOf
+	if wholeOf == nil {
+		return false
+	}
+	for _, s := range checkpoint.SourceOf(manifest, source.Name).GetSplits() {
+		if id := connectors.SplitID(s.Id); !s.Ended && wholeOf(id) != id {
+			return true
+		}
+	}
+	return false
 }
 
 // feedsUpserts reports whether a node's rows reach an upsert sink without being aggregated. The

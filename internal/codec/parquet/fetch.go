@@ -53,7 +53,7 @@ func newFetcher(s *Scanner) *fetcher {
 			f.early.leaves = append(f.early.leaves, c.Leaves()...)
 		}
 	}
-	groups, begin, bytes := s.file.raw.NumRowGroups(), s.index, int64(0)
+	groups, begin, bytes := s.endGroup(), s.index, int64(0)
 	for end := begin + 1; end <= groups; end++ {
 		for _, span := range f.spans(end-1, s.leaves) {
 			bytes += span.Length

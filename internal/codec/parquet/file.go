@@ -65,3 +65,14 @@ func (f *File) Schema() *arrow.Schema { return f.schema }
 
 // NumRows returns the row count from the footer.
 func (f *File) NumRows() int64 { return f.raw.NumRows() }
+
+// NumRowGroups returns the number of row groups.
+func (f *File) NumRowGroups() int { return f.raw.NumRowGroups() }
+
+// RowsBefore returns the number of rows that precede a row group, which may be NumRowGroups.
+func (f *File) RowsBefore(group int) (rows int64) {
+	for _, g := range f.raw.MetaData().RowGroups[:group] {
+		rows += g.GetNumRows()
+	}
+	return rows
+}

@@ -20,6 +20,7 @@ const defaultRows = 8192
 type ScanOptions struct {
 	Columns      []int      // indices in File.Schema, in output order; at least one
 	StartRow     int64      // number of rows to skip
+	OmitGroups   int        // number of row groups to leave unread at the end
 	MaxRows      int        // per batch; defaults to 8192
 	Pace         func() int // if not nil, a further limit on the rows of the next batch
 	Dictionaries bool       // string columns may be returned dictionary-encoded
@@ -87,7 +88,7 @@ func (f *File) Scan(o ScanOptions) (_ *Scanner, err error) {
 // rows, but unselected rows have valid values only in the FilterColumns.
 func (s *Scanner) Next() (rec arrow.RecordBatch, selection []int32, err error) {
 	defer arrowcheck.Recover(s.file.name, &err)
-	for ; s.index < s.file.raw.NumRowGroups(); s.index, s.skip = s.index+1, 0 {
+	for ; s.index < s.endGroup(); s.index, s.skip = s.index+1, 0 {
 		if s.group == nil {
 			if s.fetcher == nil && s.opts.Remote != nil {
 				s.fetcher = newFetcher(s)
@@ -115,6 +116,9 @@ func (s *Scanner) Next() (rec arrow.RecordBatch, selection []int32, err error) {
 	}
 	return nil, nil, io.EOF
 }
+
+// endGroup returns the row group that follows the scan.
+func (s *Scanner) endGroup() int { return s.file.NumRowGroups() - s.opts.OmitGroups }
 
 // Close releases the buffers of the current row group.
 func (s *Scanner) Close() {
