@@ -37,6 +37,7 @@ type Cluster struct {
 	Arrivals chan Arrival // workers that connect to the coordinator
 	IDs      atomic.Int64
 	Wg       sync.WaitGroup
+	Shuffled atomic.Int64 // bytes that workers have sent to each other
 
 	CalmCheckpoints uint64 // that a test lets pass before it injects the first failure
 
@@ -235,6 +236,7 @@ type workerEnd struct {
 	*wire
 	t          testing.TB
 	registered atomic.Bool
+	shuffled   *atomic.Int64
 }
 
 // Send fails the test if the worker sends anything before it has registered. A coordinator in another
@@ -244,6 +246,9 @@ func (e *workerEnd) Send(ctx context.Context, m *pb.FromWorker) error {
 		e.t.Errorf("the first message of a worker is not its registration: %v", m)
 	}
 	e.registered.Store(true)
+	for _, b := range m.GetNotice().GetBlocks() {
+		e.shuffled.Add(max(b.Length, int64(len(b.Inline))))
+	}
 	return e.WorkerConn.Send(ctx, m)
 }
 
@@ -288,7 +293,7 @@ func (c *Cluster) Worker(name string) *Process {
 			case <-p.Abort:
 				return nil, run.ErrAborted
 			}
-			return freezable{&workerEnd{WorkerConn: here, wire: l, t: c.T}, p}, nil
+			return freezable{&workerEnd{WorkerConn: here, wire: l, t: c.T, shuffled: &c.Shuffled}, p}, nil
 		}
 		p.Err = run.Work(ctx, c.Job(), opt, node.Membership{Name: name, Connect: connect})
 	})
