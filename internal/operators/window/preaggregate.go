@@ -223,6 +223,7 @@ func (p *PreAggregator) Bytes() int64 { return p.bytes + p.repeats.Bytes() }
 // Take removes and returns the first rows and the partial aggregates. The caller releases them. If
 // pre-aggregation did not at least halve the row count, it pauses with exponential backoff.
 func (p *PreAggregator) Take() (out []*batch.Batch) {
+	hasManyValues := p.Bytes() >= fewValuesBytes && p.unreduced > p.rowsIn/minRepeats
 	out, p.firsts = p.firsts, nil
 	p.repeats.Reset()
 	for _, s := range p.panes {
@@ -237,7 +238,7 @@ func (p *PreAggregator) Take() (out []*batch.Batch) {
 	switch {
 	case p.pause > 0:
 		p.pause--
-	case p.rowsOut+p.unreduced > p.rowsIn/2:
+	case p.rowsOut+p.unreduced > p.rowsIn/2, hasManyValues:
 		p.backoff = min(2*p.backoff+1, maxPause)
 		p.pause = p.backoff
 	default:
@@ -247,6 +248,13 @@ func (p *PreAggregator) Take() (out []*batch.Batch) {
 	p.unreduced = 0
 	return out
 }
+
+// Once the values outgrow the CPU's cache, finding a repeat costs more than the operator's own set.
+// The search then pauses, unless each value occurs minRepeats times on average.
+const (
+	fewValuesBytes = 1 << 20
+	minRepeats     = 32
+)
 
 // maxPause is the longest backoff, in calls of Take.
 const maxPause = 63
