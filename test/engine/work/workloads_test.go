@@ -34,6 +34,8 @@ func workloads(t *testing.T) []workload {
 	}
 	all = append(all, []workload{
 		{"changing-join", changingJoin},
+		star(1),
+		star(32),
 		{"idle-commit", idleCommit},
 		{"wide-start", wideStart},
 		firstBuild("many-groups", "select cents, count(*), sum(shop) from sales group by cents"),
@@ -79,6 +81,18 @@ func changingJoin(t *testing.T, o run.Options, measure func(func())) {
 			j.upsert("sales", 2000*round, 8000, func(id int) string { return sale((id+round)%1000, id) })
 		}
 	})
+}
+
+// star fills a delta join of four tables. Small batches would multiply its allocations on many lanes.
+func star(lanes int) workload {
+	return workload{fmt.Sprintf("star-%d-lanes", lanes), func(t *testing.T, o run.Options, measure func(func())) {
+		o.Lanes = lanes
+		j := start(t, o, `select a.area a, b.area b, c.area c, sum(cents) from sales join shops a on a.id = shop
+			join shops b on b.id = cents join shops c on c.id = sales.id group by 1, 2, 3`)
+		const rows = 50_000
+		j.upsert("shops", 0, rows, shop)
+		measure(func() { j.upsert("sales", 0, rows, func(id int) string { return sale(7*id%rows, 11*id%rows) }) })
+	}}
 }
 
 // idleCommit commits single rows beside many views that do not change.

@@ -1,0 +1,44 @@
+package work
+
+import (
+	"testing"
+	"time"
+
+	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/connectors/datagen"
+	"github.com/sabot-stream/sabot/internal/base/clock"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
+	"github.com/sabot-stream/sabot/objstore/mem"
+	"github.com/sabot-stream/sabot/run"
+)
+
+// The lanes that read do the work of a sum with one group, and not the lane that owns the group.
+func TestBusyLanesPreAggregate(t *testing.T) {
+	tier.Full(t)
+	const lanes, rows = 32, 4_000_000
+	for _, disabled := range [][]string{nil, {"partial-aggregation"}} {
+		job := sabot.NewJob("sum")
+		job.Source("rows", datagen.Source{Rows: rows, Splits: lanes, Keys: 1}).
+			KeyBy("key").Aggregate("sum", sabot.Sum("value").As("value")).View("total")
+		bucket := mem.New()
+		o := run.Options{Store: bucket, Lanes: lanes, Checkpoint: time.Hour, CacheSize: -1, DisableRules: disabled}
+		if _, err := run.Run(t.Context(), job, o); err != nil {
+			t.Fatal(err)
+		}
+		store := checkpoint.Store{Bucket: bucket, Paths: checkpoint.NewPaths("sum"), Clock: clock.Real()}
+		manifest, _, err := store.Read(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		var arrived int64
+		for _, op := range manifest.Operators {
+			if op.Name == "sum" {
+				arrived = op.RowsIn
+			}
+		}
+		if (arrived < rows/10) != (disabled == nil) {
+			t.Errorf("without the rules %q, the lane of the sum got %d of %d rows", disabled, arrived, rows)
+		}
+	}
+}
