@@ -21,10 +21,6 @@ func charts(all results) []chart {
 		slices.SortStableFunc(bars, func(a, b report.Figure) int { return cmp.Compare(a.Ratio, b.Ratio) })
 		return bars
 	}
-	scaling := all.All("scaling", `speedup_(\d+)_workers`)
-	for i, f := range scaling {
-		scaling[i] = report.Figure{Name: f.Name + " workers", Ratio: f.Value}
-	}
 	return []chart{
 		{"flink", "Throughput per CPU second, relative to Apache Flink",
 			"Nexmark queries and two example jobs, on one core. Higher is better.",
@@ -32,9 +28,6 @@ func charts(all results) []chart {
 		{"tpch", "Speed of one-off queries, relative to DuckDB",
 			"TPC-H from Parquet, by CPU time, on one thread. Higher is better.",
 			"DuckDB", sorted(all.All("tpch", `(Q\d+) once`))},
-		{"scaling", "Throughput of a cluster, relative to one worker",
-			"A job that shuffles every row through a bucket with S3's latency. Higher is better.",
-			"1 worker", scaling},
 	}
 }
 

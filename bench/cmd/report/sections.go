@@ -34,7 +34,7 @@ var sections = []section{
 	// For latency, --quick only reduces the number of rounds to three.
 	{"kafka-latency", "bin/sabot-bench kafka --json --only kafka.committed,kafka.immediate --quick", ""},
 	{"kafka-throughput", "bin/sabot-bench kafka --json --only kafka.json.window", "--quick"},
-	{"scaling", cluster + "--only speedup", "--quick"},
+	{"scaling", cluster + "--only lanes,speedup,bill", "--quick"},
 	{"pauses", cluster + "--only pauses --minio .tools/minio", "--quick"},
 	{"requests", cluster + "--only requests --minio .tools/minio", "--quick"},
 	{"fanout", "env SABOT_TIER=full bin/bench-fanout -test.run TestSpeedup", ""},

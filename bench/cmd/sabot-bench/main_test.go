@@ -172,12 +172,11 @@ func addOtherParts(add func(name, unit string, above0 bool)) {
 		add("recovery_worker_"+state, "s", true)
 		add("recovery_coordinator_"+state, "s", true)
 	}
+	addScaling(add)
 	for unit, names := range map[string]string{
-		"rows/s": "throttled_1_workers throttled_2_workers throttled_4_workers throttled_16_workers",
-		"ns/row": "cpu_1_worker cpu_4_workers_and_coordinator",
-		"s":      "shuffle_latency_1_workers_p50 shuffle_latency_8_workers_p50 immediate_latency_p50 immediate_latency_p99",
-		"x": "speedup_2_workers speedup_4_workers speedup_16_workers cpu_4_workers_over_1 " +
-			"shuffle_latency_8_workers_over_1 manifest_8_workers_over_4",
+		"ns/row":    "cpu_1_worker cpu_4_workers_and_coordinator",
+		"s":         "shuffle_latency_1_workers_p50 shuffle_latency_8_workers_p50 immediate_latency_p50 immediate_latency_p99",
+		"x":         "cpu_4_workers_over_1 shuffle_latency_8_workers_over_1 manifest_8_workers_over_4",
 		"KB":        "manifest_4_workers manifest_8_workers",
 		"MB":        "recovery_state",
 		"intervals": "recovery_median recovery_longest",
@@ -185,6 +184,26 @@ func addOtherParts(add func(name, unit string, above0 bool)) {
 		for name := range strings.FieldsSeq(names) {
 			add(name, unit, true)
 		}
+	}
+}
+
+func addScaling(add func(name, unit string, above0 bool)) {
+	for _, query := range []string{"sum", "distinct", "join", "star"} {
+		for _, n := range []int{1, 8, 32} {
+			add(fmt.Sprintf("%s_%d_lanes_cpu", query, n), "ns/row", true)
+		}
+	}
+	for _, run := range []string{"join_1", "join_4", "join_16", "star_1", "star_4", "star_16"} {
+		add(run+"_workers_cpu", "ns/row", true)
+		add(run+"_workers_coordinator", "ns/row", false)
+		add(run+"_workers_busiest", "%", true)
+		add(run+"_workers_speedup", "x", true)
+		add(run+"_workers_reads", "per million rows", false)
+		add(run+"_workers_writes", "per million rows", true)
+	}
+	for _, run := range []string{"join_0", "star_0", "join_50"} {
+		add(run+"_idle_views_measured", "$/month", true)
+		add(run+"_idle_views_estimated", "$/month", true)
 	}
 }
 

@@ -10,6 +10,5 @@
 // A pause is never shorter than the checkpoint interval, so the undisturbed job is reported too.
 //
 // All processes share one machine, so compare figures only within a run. The parts in ratios.go
-// imitate a real cluster with throttled workers or a bucket with S3's latency, and print such
-// ratios.
+// and scaling.go print such ratios, from a bucket with S3's latency and from CPU clocks.
 package cluster

@@ -11,8 +11,10 @@ import (
 
 // Params configures the benchmark job, which stores Value bytes per key and emits one in Emit rows.
 type Params struct {
-	Kind      string  `help:"Job to run." enum:"latest,visits,input,sessions" default:"latest"`
-	Files     string  `help:"Folder that the input job writes and the sessions job reads." placeholder:"FOLDER"`
+	Kind      string  `help:"Job to run." enum:"latest,visits,input,sessions,sql" default:"latest"`
+	Files     string  `help:"Folder that the input job writes and the sessions or sql job reads." placeholder:"FOLDER"`
+	Query     string  `help:"View of the sql job." enum:"sum,distinct,join,star" default:"star"`
+	IdleViews int     `help:"Further views of the sql job, which get no sales."`
 	Rows      int64   `help:"Number of rows; 0: unbounded." default:"0"`
 	Keys      int64   `help:"Number of keys, a multiple of 8." default:"10000"`
 	Value     int     `help:"Bytes of state for each key." default:"100"`
@@ -75,6 +77,8 @@ func Main() { run.Main(Job, run.About[Params]("The job that sabot-bench measures
 func Job(p Params) *sabot.Job {
 	job := sabot.NewJob("bench")
 	switch p.Kind {
+	case "sql":
+		return p.sqlJob()
 	case "visits":
 		p.visits(job)
 	case "input":

@@ -78,19 +78,24 @@ func (c *cluster) calls(ctx context.Context) (map[string]calls, error) {
 		if err != nil {
 			return nil, err
 		}
-		all[name] = calls{}
-		for series, v := range m {
-			if !strings.HasPrefix(series, "sabot_storage_operations_total{") {
-				continue
-			}
-			for _, op := range metered.Ops {
-				if strings.Contains(series, `op="`+string(op)+`"`) {
-					all[name][op] += v
-				}
+		all[name] = m.calls()
+	}
+	return all, nil
+}
+
+func (m scraped) calls() calls {
+	byOp := calls{}
+	for series, v := range m {
+		if !strings.HasPrefix(series, "sabot_storage_operations_total{") {
+			continue
+		}
+		for _, op := range metered.Ops {
+			if strings.Contains(series, `op="`+string(op)+`"`) {
+				byOp[op] += v
 			}
 		}
 	}
-	return all, nil
+	return byOp
 }
 
 // callsDuring returns the number of calls that all processes make within d.

@@ -31,9 +31,8 @@ type cluster struct {
 	procs      map[string]*process
 	next       int // number of the next worker
 
-	oneCPU     bool    // each process uses one CPU
-	share      float64 // of a core, to which each worker is throttled; 0: none
-	stopBucket func()  // nil if the cluster has no bucket of its own
+	oneCPU     bool   // each process uses one CPU
+	stopBucket func() // nil if the cluster has no bucket of its own
 }
 
 type process struct {
@@ -124,11 +123,6 @@ func (c *cluster) workers(n int) error {
 		c.next++
 		if err := c.start(name, "worker", "--coordinator", strings.Join(c.addrs, ","), "--name", name); err != nil {
 			return err
-		}
-		if c.share > 0 {
-			if err := throttle(c.procs[name].cmd.Process, c.share); err != nil {
-				return err
-			}
 		}
 	}
 	return nil

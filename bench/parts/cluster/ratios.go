@@ -14,38 +14,6 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 )
 
-// workerShare is the share of a core of a throttled worker. Sixteen of them leave enough of a
-// two-core machine to the coordinator and the bucket.
-const workerShare = 0.05
-
-// speedup measures the throughput of several throttled workers relative to one. Throttling gives
-// each worker its own share of the CPU, like a separate slow machine.
-func (b *Bench) speedup(ctx context.Context) error {
-	// The throttle also magnifies the CPU time of each checkpoint, so the interval of a second grows alike.
-	interval := pick(b, 2*time.Second, time.Duration(float64(time.Second)/workerShare))
-	var one float64
-	for _, workers := range []int{1, 2, 4, 16} {
-		b.logf("rows per second, %d throttled workers", workers)
-		c, err := b.cluster(fmt.Sprint("speedup-", workers), interval, "--kind=visits", "--pace=0")
-		if err != nil {
-			return err
-		}
-		c.env = []string{"SABOT_CACHE_SIZE=0"}
-		c.oneCPU, c.share = true, workerShare
-		rate, err := c.rate(ctx, workers, pick(b, 0, 4*time.Second), pick(b, interval, 2*interval+interval/2))
-		if err != nil {
-			return err
-		}
-		b.figure(fmt.Sprintf("throttled_%d_workers", workers), "rows/s", rate)
-		if workers == 1 {
-			one = rate
-		} else {
-			b.figure(fmt.Sprintf("speedup_%d_workers", workers), "x", rate/one)
-		}
-	}
-	return nil
-}
-
 // cpu measures the CPU time of four workers and their coordinator relative to one worker, for
 // sessions over the same Parquet files.
 func (b *Bench) cpu(ctx context.Context) error {
