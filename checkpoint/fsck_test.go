@@ -186,16 +186,16 @@ func TestSweepDeletesConcurrently(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		b, manifest := stored(t)
 		p := NewPaths("job")
-		for n := range 2 * MaxDeletes {
+		for n := range 2 * minDeletes {
 			if err := b.Put(t.Context(), p.Pack(1, 9, fmt.Sprint("x", n)), nil); err != nil {
 				t.Fatal(err)
 			}
 		}
 		network := fault.NewNetwork(fault.Fixed(time.Second))
 		_, got, err := Store{Bucket: network.Bucket(b), Paths: p}.Sweep(t.Context(), func() *pb.Manifest { return manifest })
-		if trips := network.Stats().Trips; err != nil || len(got) != 2*MaxDeletes || trips != 3 {
+		if trips := network.Stats().Trips; err != nil || len(got) != 2*minDeletes || trips != 3 {
 			t.Errorf("deleted %d objects in %d trips, %v; want %d in a listing and two rounds", len(got), trips, err,
-				2*MaxDeletes)
+				2*minDeletes)
 		}
 	})
 }

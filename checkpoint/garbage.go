@@ -86,8 +86,16 @@ func objectSet(manifest *pb.Manifest) map[string]bool {
 	return set
 }
 
-// MaxDeletes is the number of objects that a process deletes at the same time.
-const MaxDeletes = 16
+// The limits of ConcurrentDeletes.
+const (
+	minDeletes  = 16
+	maxDeletes  = 256
+	deleteTrips = 8
+)
+
+// ConcurrentDeletes returns how many of this many objects a process deletes at the same time. One
+// coordinator deletes the garbage of all lanes, so the number grows with the backlog.
+func ConcurrentDeletes(objects int) int { return min(max(minDeletes, objects/deleteTrips), maxDeletes) }
 
 // Sweep lists a job's objects and deletes the orphans of crashed processes, if they are collectable.
 // It continues after a failed delete, and returns the deleted keys along with all errors. The
@@ -103,7 +111,7 @@ func (s Store) Sweep(ctx context.Context, committed func() *pb.Manifest) (*Inven
 	garbage := Collectable(committed(), slices.Sorted(maps.Keys(inventory.sizes)))
 	failures := make([]error, len(garbage))
 	var deletes errgroup.Group
-	deletes.SetLimit(MaxDeletes)
+	deletes.SetLimit(ConcurrentDeletes(len(garbage)))
 	for i, key := range garbage {
 		deletes.Go(func() error {
 			if failures[i] = ctx.Err(); failures[i] == nil {

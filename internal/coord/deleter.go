@@ -191,7 +191,7 @@ func (b *batch) work(ctx context.Context, list bool) (failed []string, err error
 	}
 	var mu sync.Mutex
 	var g errgroup.Group
-	g.SetLimit(checkpoint.MaxDeletes)
+	g.SetLimit(checkpoint.ConcurrentDeletes(len(b.keys)))
 	// Check before each delete, since the process can be suspended at any point.
 	for i, k := range b.keys {
 		if err = b.leads(ctx); err != nil {

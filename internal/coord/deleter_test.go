@@ -2,6 +2,7 @@ package coord
 
 import (
 	"log/slog"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -9,6 +10,7 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/base/clock"
+	"github.com/sabot-stream/sabot/internal/testutil/fault"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/mem"
 )
@@ -41,4 +43,23 @@ func TestDeleterSparesPacksForReaders(t *testing.T) {
 		d.drain(t.Context())
 		wantRequests(t, "at the exit", b, deletion)
 	})
+}
+
+// More lanes leave more garbage at each commit, which must not take longer to delete.
+func TestDeleterKeepsUpWithMoreGarbage(t *testing.T) {
+	for _, objects := range []int{128, 1024} {
+		synctest.Test(t, func(t *testing.T) {
+			const trip = 50 * time.Millisecond
+			bucket := fault.NewNetwork(fault.Fixed(trip)).Bucket(mem.New())
+			store := &checkpoint.Store{Bucket: bucket, Paths: checkpoint.NewPaths("job"), Clock: clock.Real()}
+			d := newDeleter(store, clock.Real(), slog.New(slog.DiscardHandler), firstManifest)
+			go d.run(t.Context())
+			began := time.Now()
+			d.add(slices.Repeat([]string{store.Paths.Pack(1, 1, "x")}, objects))
+			d.drain(t.Context())
+			if trips := int(time.Since(began) / trip); trips != 8 {
+				t.Errorf("deleting %d objects took %d round trips, want 8", objects, trips)
+			}
+		})
+	}
 }
