@@ -93,7 +93,38 @@ func CopyReference(r *pb.Reference) *pb.Reference {
 		Rows:      r.Rows,
 		Snapshot:  r.Snapshot,
 		Continues: r.Continues,
+		Span:      r.Span,
+
+		Retractions: r.Retractions,
 	}
+}
+
+// Narrow returns a copy of r whose bounds are clamped to [lo,hi). The two ranges must overlap.
+func Narrow(r *pb.Reference, lo, hi uint64) *pb.Reference {
+	c := CopyReference(r)
+	c.Lo, c.Hi = max(r.Lo, lo), min(r.Hi, hi)
+	c.Continues = r.Continues && c.Lo == r.Lo
+	return c
+}
+
+// minSpanBytes is the size from which a segment records its span. Most references are to smaller
+// segments, which soon get merged anyway.
+const minSpanBytes = 256 << 10
+
+// SpanOf returns pb.Reference.Span for a new segment of this length that covers this many hashes.
+func SpanOf(length int64, hashes uint64) uint64 {
+	if length < minSpanBytes {
+		return 0
+	}
+	return hashes
+}
+
+// ShareOf estimates the fraction of a segment that lies within the bounds of r.
+func ShareOf(r *pb.Reference) float64 {
+	if r.Span <= r.Hi-r.Lo {
+		return 1
+	}
+	return float64(r.Hi-r.Lo) / float64(r.Span)
 }
 
 // StartOf returns the hash at which the previous reference of a sorted run must end if r follows it.

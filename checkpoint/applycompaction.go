@@ -31,11 +31,11 @@ func (f *applier) applyCompaction(k *pb.Compaction) {
 
 // afterCompaction returns the references of a partition after a compaction, or false if that does not apply.
 func (f *applier) afterCompaction(p *pb.Partition, k *pb.Compaction) ([]*pb.Reference, bool) {
-	at := f.locate(p, k.Inputs)
-	if at == nil || !Mergeable(p.Refs, at) || (k.Bottom && !AtBottom(p.Refs, at)) {
+	before, at := f.isolate(p, k.Inputs)
+	if at == nil || !Mergeable(before, at) || (k.Bottom && !AtBottom(before, at)) {
 		return nil, false
 	}
-	outs := f.compacted(p, k, hull(p.Refs, at))
+	outs := f.compacted(p, k, hull(before, at))
 	if len(outs) != len(k.Outputs) {
 		return nil, false
 	}
@@ -45,8 +45,8 @@ func (f *applier) afterCompaction(p *pb.Partition, k *pb.Compaction) ([]*pb.Refe
 	for _, i := range at {
 		input[i] = true
 	}
-	refs := make([]*pb.Reference, 0, len(p.Refs)+len(outs))
-	for i, r := range p.Refs {
+	refs := make([]*pb.Reference, 0, len(before)+len(outs))
+	for i, r := range before {
 		if i == at[0] {
 			refs = append(refs, outs...)
 		}
@@ -84,26 +84,45 @@ func (f *applier) compacted(p *pb.Partition, k *pb.Compaction, like *pb.Referenc
 	return outs
 }
 
-// locate returns the positions of the inputs in p.Refs, or nil if an input is gone or has other
-// bounds. Applying a compaction that raced with a rescale or another compaction would revive rows.
-func (f *applier) locate(p *pb.Partition, inputs []*pb.Reference) []int {
-	at := make([]int, 0, len(inputs))
-	for i, r := range p.Refs {
-		if len(at) < len(inputs) && f.sameReference(r, inputs[len(at)]) {
-			at = append(at, i)
+// isolate returns the references of p, split at the bounds of the inputs, and the positions of the
+// inputs among them. It returns nil if any part of an input is gone. Applying a compaction that
+// raced with a rescale or another compaction would revive rows.
+func (f *applier) isolate(p *pb.Partition, inputs []*pb.Reference) (refs []*pb.Reference, at []int) {
+	refs, at = make([]*pb.Reference, 0, len(p.Refs)), make([]int, 0, len(inputs))
+	for _, r := range p.Refs {
+		if len(at) == len(inputs) || !HasInput(r, f.manifest.Objects, inputs[len(at)], f.r.Objects) {
+			refs = append(refs, r)
+			continue
+		}
+		in := inputs[len(at)]
+		if r.Lo < in.Lo {
+			refs = append(refs, remainder(r, r.Lo, in.Lo))
+		}
+		at = append(at, len(refs))
+		refs = append(refs, in)
+		if in.Hi < r.Hi {
+			refs = append(refs, remainder(r, in.Hi, r.Hi))
 		}
 	}
 	if len(at) < len(inputs) {
-		return nil
+		return nil, nil
 	}
-	return at
+	return refs, at
 }
 
-// sameReference compares r from the manifest with in from the report.
-func (f *applier) sameReference(r, in *pb.Reference) bool {
-	return uint64(in.Object) < uint64(len(f.r.Objects)) &&
-		f.manifest.Objects[r.Object].Key == f.r.Objects[in.Object].Key &&
-		samePeriod(r, in) && r.Offset == in.Offset && r.Length == in.Length && r.Lo == in.Lo && r.Hi == in.Hi
+// remainder returns a part of r that a compaction has not read.
+func remainder(r *pb.Reference, lo, hi uint64) *pb.Reference {
+	rest := Narrow(r, lo, hi)
+	rest.Span = max(r.Span, r.Hi-r.Lo) // or else the last part would seem as large as the segment
+	return rest
+}
+
+// HasInput reports whether r exposes all rows of in, an input of a compaction. Each reference is
+// followed by the objects that it indexes.
+func HasInput(r *pb.Reference, objects []*pb.Object, in *pb.Reference, inObjects []*pb.Object) bool {
+	isWithin := r.Lo <= in.Lo && in.Lo < in.Hi && in.Hi <= r.Hi
+	return isWithin && r.Offset == in.Offset && r.Length == in.Length && samePeriod(r, in) &&
+		uint64(in.Object) < uint64(len(inObjects)) && objects[r.Object].Key == inObjects[in.Object].Key
 }
 
 func samePeriod(a, b *pb.Reference) bool {

@@ -253,3 +253,19 @@ func TestCompactionOutputTakesTheWidestPeriod(t *testing.T) {
 		t.Errorf("output %v, want period [0,80)", got)
 	}
 }
+
+func TestCompactionOfARangeLeavesTheRestOfItsInputs(t *testing.T) {
+	manifest := sampleManifest()
+	r, k := compaction(manifest, 2, 4)
+	for _, in := range k.Inputs {
+		in.Lo, in.Hi = 10, 50
+	}
+	tile(k)
+	r.Compactions = append(r.Compactions, proto.CloneOf(k)) // the second finds its inputs gone
+	mustApply(t, manifest, r)
+	wantRefs(t, manifest, 0, "t@a+0", "w@a+10", "t@b+0", "t@k+0", "t@b+0", "w@b+10", "t@c+0", "t@c+0", "t@e+0")
+	refs := manifest.Stages[0].Partitions[0].Refs
+	if below, above := refs[2], refs[4]; below.Hi != 10 || above.Lo != 50 || above.Span != mid {
+		t.Errorf("an input has left %v and %v, want all its hashes but [10,50)", below, above)
+	}
+}

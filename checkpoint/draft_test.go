@@ -90,7 +90,7 @@ func TestDraftIsAsGoodAsACopy(t *testing.T) {
 }
 
 func TestCopiesHaveAllFields(t *testing.T) {
-	for message, copied := range map[proto.Message]int{&pb.Stage{}: 4, &pb.Partition{}: 7, &pb.Reference{}: 14} {
+	for message, copied := range map[proto.Message]int{&pb.Stage{}: 4, &pb.Partition{}: 7, &pb.Reference{}: 16} {
 		if d := message.ProtoReflect().Descriptor(); d.Fields().Len() != copied {
 			t.Errorf("%s has %d fields, but the function that copies it knows %d", d.Name(), d.Fields().Len(), copied)
 		}

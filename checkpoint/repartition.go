@@ -100,9 +100,7 @@ func narrowed(refs []*pb.Reference, lo, hi uint64) (out []*pb.Reference) {
 		if r.Hi <= lo || hi <= r.Lo {
 			continue
 		}
-		c := CopyReference(r)
-		c.Lo, c.Hi = max(r.Lo, lo), min(r.Hi, hi)
-		out = append(out, c)
+		out = append(out, Narrow(r, lo, hi))
 	}
 	return out
 }

@@ -5141,7 +5141,11 @@ type Reference struct {
 	Tail     int64                  `protobuf:"varint,12,opt,name=tail,proto3" json:"tail,omitempty"`                          // size of the filter, index and footer at the end of the segment; 0: unknown
 	IndexCrc uint32                 `protobuf:"fixed32,13,opt,name=index_crc,json=indexCrc,proto3" json:"index_crc,omitempty"` // CRC32C of the index, which identifies a segment that is read in parts; 0: unknown
 	// The previous output of the same compaction has the earlier rows of hash lo, which were too many for one segment.
-	Continues     bool `protobuf:"varint,14,opt,name=continues,proto3" json:"continues,omitempty"`
+	Continues bool `protobuf:"varint,14,opt,name=continues,proto3" json:"continues,omitempty"`
+	// The number of hashes for which the segment was written. It shows how much of the segment lies within
+	// narrower bounds. 0: the segment is too small for that to matter.
+	Span          uint64 `protobuf:"varint,15,opt,name=span,proto3" json:"span,omitempty"`
+	Retractions   int64  `protobuf:"varint,16,opt,name=retractions,proto3" json:"retractions,omitempty"` // rows of the whole segment that lower the count of an older row
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -5272,6 +5276,20 @@ func (x *Reference) GetContinues() bool {
 		return x.Continues
 	}
 	return false
+}
+
+func (x *Reference) GetSpan() uint64 {
+	if x != nil {
+		return x.Span
+	}
+	return 0
+}
+
+func (x *Reference) GetRetractions() int64 {
+	if x != nil {
+		return x.Retractions
+	}
+	return 0
 }
 
 // Group is the set of splits and partitions that one worker owns.
@@ -10585,7 +10603,7 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\fwatermark_us\x18\x04 \x01(\x03R\vwatermarkUs\x12#\n" +
 	"\rhas_watermark\x18\x05 \x01(\bR\fhasWatermark\x122\n" +
 	"\x04refs\x18\x06 \x03(\v2\x1e.sabot.checkpoint.v1.ReferenceR\x04refs\x12.\n" +
-	"\x13input_watermarks_us\x182 \x03(\x03R\x11inputWatermarksUs\"\xd4\x02\n" +
+	"\x13input_watermarks_us\x182 \x03(\x03R\x11inputWatermarksUs\"\x8a\x03\n" +
 	"\tReference\x12\x14\n" +
 	"\x05table\x18\x01 \x01(\tR\x05table\x12\x16\n" +
 	"\x06object\x18\x02 \x01(\rR\x06object\x12\x16\n" +
@@ -10601,7 +10619,9 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\bsnapshot\x18\v \x01(\x04R\bsnapshot\x12\x12\n" +
 	"\x04tail\x18\f \x01(\x03R\x04tail\x12\x1b\n" +
 	"\tindex_crc\x18\r \x01(\aR\bindexCrc\x12\x1c\n" +
-	"\tcontinues\x18\x0e \x01(\bR\tcontinues\"d\n" +
+	"\tcontinues\x18\x0e \x01(\bR\tcontinues\x12\x12\n" +
+	"\x04span\x18\x0f \x01(\x04R\x04span\x12 \n" +
+	"\vretractions\x18\x10 \x01(\x03R\vretractions\"d\n" +
 	"\x05Group\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\rR\x02id\x12\x16\n" +
 	"\x06worker\x18\b \x01(\tR\x06worker\x12\x1b\n" +

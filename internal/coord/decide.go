@@ -337,9 +337,11 @@ func (m *Machine) scheduleCompactions(small bool, now time.Time) {
 		if !w.assigned {
 			continue
 		}
-		for _, t := range policy.tasks(m.manifest, use, w.group, m.next, m.tasksOf(w.group)) {
+		for _, t := range policy.forLanes(w.lanes).tasks(m.manifest, use, w.group, m.next, m.tasksOf(w.group)) {
+			// A huge key cannot be divided, so its compaction needs more time.
+			timeout := m.set.CompactionTimeout * time.Duration(1+t.bytes/policy.MaxBytes)
 			m.tasks = append(m.tasks, task{
-				at: t.at, group: w.group, n: m.next, since: now, bytes: t.bytes,
+				at: t.at, group: w.group, n: m.next, until: now.Add(timeout), bytes: t.bytes,
 				inputs: inputsOf(t.Compaction, t.Objects),
 			})
 			m.send(w, &pb.ToWorker{Message: &pb.ToWorker_Compaction{Compaction: t.CompactionTask}})

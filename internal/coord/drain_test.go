@@ -98,7 +98,7 @@ func TestFailedCompactionHoldsNothing(t *testing.T) {
 	r.register()
 	in := &pb.Reference{Table: "t", Hi: 9}
 	objects := []*pb.Object{{Key: "old"}}
-	r.m.tasks = []task{{at: keySpace{table: "t"}, n: 1, since: r.now, inputs: []refID{idOf(in, objects)}}}
+	r.m.tasks = []task{{at: keySpace{table: "t"}, n: 1, until: r.now.Add(time.Minute), inputs: []refID{idOf(in, objects)}}}
 	caughtUp := func(p *pb.Progress) {
 		p.Rows, p.CaughtUp = 10, 1
 		r.progress(p)
@@ -125,7 +125,7 @@ func TestCompactionsOfShortRuns(t *testing.T) {
 	r.wait(time.Second)
 	r.report(r.fit(1, 10))
 	r.want("assign gen=1", "snapshot 1 gen=1", "commit epoch=1 floor=2 gen=1", "committed epoch=1")
-	r.m.tasks = []task{{at: keySpace{table: "t"}, n: 1, since: r.now}, {at: keySpace{table: "u"}, n: 1, since: r.now}}
+	r.m.tasks = []task{{at: keySpace{table: "t"}, n: 1, until: r.now.Add(time.Minute)}, {at: keySpace{table: "u"}, n: 1, until: r.now.Add(time.Minute)}}
 	progress := func(compacted uint32) {
 		r.progress(&pb.Progress{Rows: 10, CaughtUp: 1, Pending: true, Compacted: compacted})
 	}

@@ -146,10 +146,10 @@ type task struct {
 	at     keySpace
 	group  uint32
 	n      uint64
-	since  time.Time
-	bytes  int64   // size of the inputs
-	inputs []refID // oldest first
-	failed bool    // no result will follow
+	until  time.Time // when it times out
+	bytes  int64     // size of the inputs
+	inputs []refID   // oldest first
+	failed bool      // no result will follow
 }
 
 // commitInFlight is a manifest that is being committed, and the actions that follow its commit.
@@ -331,7 +331,7 @@ func (m *Machine) Tick(now time.Time) {
 	}
 	// Giving up is safe, because a task's inputs stay referenced until its result is applied.
 	m.tasks = slices.DeleteFunc(m.tasks, func(t task) bool {
-		late := now.Sub(t.since) >= m.set.CompactionTimeout
+		late := !now.Before(t.until)
 		if late {
 			m.log(true, "compaction timed out", "table", t.at.table, "snapshot", t.n)
 		}
@@ -386,7 +386,7 @@ func (m *Machine) Next(now time.Time) time.Time {
 		until(m.open.active.Add(m.set.SnapshotTimeout))
 	}
 	for _, t := range m.tasks {
-		until(t.since.Add(m.set.CompactionTimeout))
+		until(t.until)
 	}
 	if m.stopping {
 		until(m.stopBy)

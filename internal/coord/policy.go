@@ -9,7 +9,8 @@ import (
 )
 
 // Policy configures size-tiered compaction, an LSM strategy known from Cassandra. It applies
-// to each period of each table and partition. Zero fields take the default in brackets.
+// to each period of each table and partition. If that is too much for one compaction, it applies to
+// each half of the hash range, and so on. Zero fields take the default in brackets.
 //
 // The defaults aim at less than 1.6 times the live state in the bucket, fewer than 20 references
 // for a lookup, and a write amplification below 15; sabot-bench compaction measures them. Sizes
@@ -19,16 +20,18 @@ type Policy struct {
 	Off    bool  // disable compaction
 	Level0 int   // number of adjacent small references that are merged [8]
 	Ratio  int64 // size ratio between tiers, and runs per tier that trigger a merge [4]
-	// A full compaction starts when the newer runs reach 1/Bottom of the oldest run's size [3].
+	// A full compaction starts when the newer runs reach 1/Bottom of the oldest run's size or rows [3].
 	Bottom        int64
 	SmallBytes    int64 // references below this size are small [256 KiB]
 	FanIn         int   // maximum number of references of a period [18]
-	MaxBytes      int64 // maximum size of the inputs of a compaction [2 GiB]
+	MaxBytes      int64 // maximum size of the inputs of a compaction, apart from one key [2 GiB]
+	WholeBytes    int64 // a hash range with up to this size is never halved [16 MiB]
 	Slack         int64 // dead bytes in objects may take up to 1/Slack of the size of the state [10]
-	Tasks         int   // maximum number of concurrent compactions of a group [64]
-	BudgetDivisor int64 // concurrent compactions read at most 1/BudgetDivisor of the state [8]
+	Tasks         int   // maximum number of small, and of large, compactions of a group; see forLanes [64]
+	BudgetDivisor int64 // compactions read 1/BudgetDivisor of the state at a time; see budgets [8]
 
 	inRound bool // the compactions follow a small checkpoint; see forRound
+	lanes   int  // of the group
 }
 
 func (p Policy) withDefaults() Policy {
@@ -38,13 +41,29 @@ func (p Policy) withDefaults() Policy {
 	p.SmallBytes = cmp.Or(p.SmallBytes, 256<<10)
 	p.FanIn = cmp.Or(p.FanIn, 18)
 	p.MaxBytes = cmp.Or(p.MaxBytes, 2<<30)
+	p.WholeBytes = cmp.Or(p.WholeBytes, 16<<20)
 	p.Slack = cmp.Or(p.Slack, 10)
 	p.Tasks = cmp.Or(p.Tasks, 64)
 	p.BudgetDivisor = cmp.Or(p.BudgetDivisor, 8)
 	return p
 }
 
-// keySpace is the scope of a compaction: one table of one partition, within a time interval.
+// A group with many lanes has many partition entries, and so needs more compactions. They must fit
+// the worker's queue.
+const (
+	tasksPerLane = 8
+	maxLaneTasks = 512
+)
+
+// forLanes returns the policy for a group with this many lanes.
+func (p Policy) forLanes(lanes int) Policy {
+	p.lanes = lanes
+	p.Tasks = max(p.Tasks, min(tasksPerLane*lanes, maxLaneTasks))
+	return p
+}
+
+// keySpace is the scope of a compaction: one table in a hash range of a partition, within a time
+// interval.
 type keySpace struct {
 	stage              uint32
 	lo, hi             uint64
@@ -63,6 +82,11 @@ func idOf(r *pb.Reference, objects []*pb.Object) refID {
 	return refID{r.Table, objects[r.Object].Key, r.Offset, r.Lo, r.Hi}
 }
 
+// overlaps reports whether two references expose some of the same rows.
+func (a refID) overlaps(b refID) bool {
+	return a.lo < b.hi && b.lo < a.hi && a.offset == b.offset && a.object == b.object && a.table == b.table
+}
+
 func inputsOf(k *pb.Compaction, objects []*pb.Object) []refID {
 	ids := make([]refID, len(k.Inputs))
 	for i, r := range k.Inputs {
@@ -74,10 +98,10 @@ func inputsOf(k *pb.Compaction, objects []*pb.Object) []refID {
 // overlaps reports whether two key spaces intersect. Tables without periods have the interval
 // [0,0).
 func (a keySpace) overlaps(b keySpace) bool {
-	sameRange := a.stage == b.stage && a.lo == b.lo && a.hi == b.hi && a.table == b.table
+	sharesKeys := a.stage == b.stage && a.lo < b.hi && b.lo < a.hi && a.table == b.table
 	equalPeriods := a.periodLo == b.periodLo && a.periodHi == b.periodHi
 	periodsIntersect := a.periodLo < b.periodHi && b.periodLo < a.periodHi
-	return sameRange && (equalPeriods || periodsIntersect)
+	return sharesKeys && (equalPeriods || periodsIntersect)
 }
 
 // usage returns how much of each object of manifest is live, and which objects should be rewritten.
@@ -95,20 +119,34 @@ func (p Policy) negligibleBytes() int64 {
 	return p.SmallBytes
 }
 
+// mostAtOnce returns how much of a group's state may be compacted at the same time. Inputs and outputs
+// coexist until the commit. Together with old versions and dead bytes, that must not double the state.
+func mostAtOnce(state int64) int64 { return state * 3 / 10 }
+
+// taskBytes returns the maximum size of a compaction in a group with this much state. In a large
+// cluster, all of that state may be in one partition entry.
+func (p Policy) taskBytes(state int64) int64 {
+	return min(max(mostAtOnce(state), p.WholeBytes), p.MaxBytes)
+}
+
+// budgets returns how many bytes the small and the large compactions of a group may read at a time.
+// No lane gets more than MaxBytes, or tasks would time out in the queue of a worker with much state.
+func (p Policy) budgets(jobState, groupState int64) (small, large int64) {
+	least := max(2*p.SmallBytes, p.negligibleBytes())
+	perLane := min(groupState/p.BudgetDivisor, p.MaxBytes)
+	large = min(int64(max(1, p.lanes))*perLane, mostAtOnce(groupState))
+	return max(least, jobState/p.BudgetDivisor), max(least, large)
+}
+
 // tasks returns a group's next compactions, most urgent first and numbered n. busy lists its
-// running compactions.
-//
-// Inputs and outputs coexist until the commit, so a byte budget limits space amplification. Small
-// and large compactions have separate budgets, and a lone task may exceed its budget.
+// running compactions. Small and large compactions have separate budgets, and a lone task may exceed
+// its budget.
 func (p Policy) tasks(manifest *pb.Manifest, u usage, group uint32, n uint64, busy []task) []planned {
-	slots := p.Tasks - len(busy)
-	if p.Off || slots <= 0 {
+	if p.Off {
 		return nil
 	}
 	budget, begun, full := map[bool]int64{}, map[bool]int{}, map[bool]bool{}
-	for _, quick := range []bool{true, false} {
-		budget[quick] = max(u.state/p.BudgetDivisor, 2*p.SmallBytes, p.negligibleBytes())
-	}
+	budget[true], budget[false] = p.budgets(u.state, u.stateOf(manifest, group))
 	for _, t := range busy {
 		budget[quick(t.bytes)] -= t.bytes
 		begun[quick(t.bytes)]++
@@ -117,7 +155,7 @@ func (p Policy) tasks(manifest *pb.Manifest, u usage, group uint32, n uint64, bu
 	taken := map[keySpace]bool{}
 	for _, c := range p.candidates(manifest, group, u, busy) {
 		kind := quick(c.bytes)
-		if full[kind] || taken[c.at] || len(tasks) == slots {
+		if full[kind] || taken[c.at] || begun[kind] >= p.Tasks {
 			continue
 		}
 		if budget[kind] < c.bytes && begun[kind] > 0 {
@@ -137,12 +175,13 @@ func quick(bytes int64) bool { return bytes < checkpoint.LargeCompactionBytes }
 
 // candidates returns at most one small and one large compaction per key space, most urgent first.
 func (p Policy) candidates(manifest *pb.Manifest, group uint32, u usage, busy []task) (found []candidate) {
+	limit := p.taskBytes(u.stateOf(manifest, group))
 	for st, part := range checkpoint.StatePartitions(manifest) {
 		if part.Group != group || !p.mayCompact(part, u) {
 			continue
 		}
-		for _, cl := range clusters(st.Id, part) {
-			cl.exclude(part.Refs, manifest.Objects, busy)
+		for _, cl := range bisected(clusters(st.Id, part), u, limit) {
+			cl.exclude(manifest.Objects, busy)
 			c, ok := p.best(part, cl, u)
 			if ok {
 				found = append(found, c)
@@ -200,27 +239,24 @@ func hasTableWith(part *pb.Partition, refs int, bytes int64) bool {
 func (p Policy) best(part *pb.Partition, cl cluster, u usage) (best candidate, ok bool) {
 	deep := 0
 	for _, b := range cl.periods {
-		for _, run := range mergeable(part.Refs, b.at) {
-			runs := sortedRuns(part.Refs, run, u)
+		for _, run := range mergeable(cl.refs, b.at) {
+			runs := sortedRuns(cl.refs, run, u)
 			if from, to, urgency := p.choose(runs, !cl.busy); to > from && (!ok || urgency > best.urgency) {
 				best, ok = newCandidate(part, cl, runs[from:to], urgency), true
 			}
 		}
-		deep = max(deep, cl.depth(part.Refs, b, u))
+		deep = max(deep, cl.depth(b, u))
 	}
 	hasUrgentMerge := ok && best.urgency >= urgencyFanIn
 	if len(cl.periods) == 1 || cl.busy || deep < p.FanIn-4 || hasUrgentMerge ||
-		!checkpoint.Mergeable(part.Refs, cl.at) {
+		!checkpoint.Mergeable(cl.refs, cl.at) {
 		return best, ok
 	}
-	if c := newCandidate(part, cl, sortedRuns(part.Refs, cl.at, u), urgencyFanIn+deep); c.bytes <= p.MaxBytes {
-		return c, true
-	}
-	return best, ok
+	return newCandidate(part, cl, sortedRuns(cl.refs, cl.at, u), urgencyFanIn+deep), true
 }
 
 func newCandidate(part *pb.Partition, cl cluster, runs []sortedRun, urgency int) candidate {
-	c := candidate{at: cl.keySpace, refs: part.Refs, urgency: urgency}
+	c := candidate{at: cl.keySpace, part: part, refs: cl.refs, urgency: urgency}
 	for _, r := range runs {
 		c.run = append(c.run, r.at...)
 		c.bytes += r.size
@@ -238,7 +274,8 @@ type planned struct {
 // candidate is a possible compaction.
 type candidate struct {
 	at      keySpace
-	refs    []*pb.Reference // all references of the partition
+	part    *pb.Partition
+	refs    []*pb.Reference // see cluster.refs
 	run     []int           // positions of the inputs in refs, ascending
 	bytes   int64
 	urgency int
@@ -246,7 +283,7 @@ type candidate struct {
 
 // task returns the message that asks a worker for the compaction.
 func (c candidate) task(manifest *pb.Manifest, n uint64) *pb.CompactionTask {
-	k := &pb.Compaction{Term: manifest.Term, Snapshot: n, Stage: c.at.stage, Lo: c.at.lo, Hi: c.at.hi}
+	k := &pb.Compaction{Term: manifest.Term, Snapshot: n, Stage: c.at.stage, Lo: c.part.Lo, Hi: c.part.Hi}
 	t := &pb.CompactionTask{Compaction: k}
 	index := map[uint32]uint32{}
 	for _, at := range c.run {

@@ -102,11 +102,11 @@ func TestPolicyChooses(t *testing.T) {
 		{"less than a third", []int64{99 * mb, 28 * mb, 4 * mb}, 0, 0, false},
 		{"four of a tier", []int64{1000 * mb, 5 * mb, 5 * mb, 5 * mb, 5 * mb}, 1, 5, false},
 		{"a tier with small ones between", []int64{1000 * mb, 5 * mb, kb, 5 * mb, 5 * mb, kb, 5 * mb}, 1, 7, false},
-		{"bottom too large to rewrite", []int64{2400 * mb, 800 * mb}, 0, 0, false},
+		{"more than one compaction may read", []int64{2400 * mb, 800 * mb}, 0, 2, true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			manifest := sized(c.sizes...)
-			tasks := Policy{}.withDefaults().plan(manifest, 0, 7, nil)
+			tasks := Policy{WholeBytes: 2 << 30}.withDefaults().plan(manifest, 0, 7, nil)
 			if c.from == c.to {
 				if len(tasks) > 0 {
 					t.Fatalf("compacts %v", tasks)
@@ -223,7 +223,7 @@ func TestPolicyApportionsSegments(t *testing.T) { // a quarter of a segment coun
 // references in them are merged with their small neighbors.
 func TestPolicyEmptiesSparseObjects(t *testing.T) {
 	const mb = int64(1 << 20)
-	p := Policy{}.withDefaults()
+	p := Policy{WholeBytes: 2 << 30}.withDefaults()
 	for _, c := range []struct {
 		name  string
 		sizes []int64 // of references
@@ -275,7 +275,7 @@ func TestPolicyTakesTilesTogether(t *testing.T) {
 		r.Lo, r.Hi = uint64(i)<<30, uint64(i+1)<<30
 	}
 	refs[2].Lo, refs[2].Continues = refs[2].Lo-1, true // a large key spans two of them
-	p := Policy{}.withDefaults()
+	p := Policy{WholeBytes: 2 << 30}.withDefaults()
 	if n := len(sortedRuns(refs, []int{0, 1, 2, 3, 4, 5, 6}, measure(manifest))); n != 4 {
 		t.Errorf("%d sorted runs, want 4", n)
 	}
@@ -384,13 +384,6 @@ func TestPolicyBoundsFanIn(t *testing.T) {
 		if rewrote > 15*wrote {
 			t.Errorf("seed %d: each byte was rewritten %.1f times", seed, float64(rewrote)/float64(wrote))
 		}
-	}
-}
-
-func TestLevelOfHugeSizes(t *testing.T) {
-	p := Policy{}.withDefaults()
-	if a, b := p.level(p.MaxBytes/p.Ratio), p.level(1<<63-1); a > 20 || b <= a {
-		t.Errorf("%d, %d", a, b)
 	}
 }
 

@@ -1,6 +1,9 @@
 package coord
 
-import "math"
+import (
+	"math"
+	"slices"
+)
 
 // Base priorities of compactions. The number of inputs is added to them.
 const (
@@ -12,7 +15,7 @@ const (
 // choose picks runs[from:to] of one period to merge, or an empty range. It checks size tiers, read
 // amplification and space amplification, in that order. whole is set if no runs were excluded.
 func (p Policy) choose(runs []sortedRun, whole bool) (from, to, urgency int) {
-	if from, to = p.chooseTier(sizesOf(runs), whole); to > from {
+	if from, to = p.chooseTier(runs, whole); to > from {
 		from += min(p.spared(runs[from:to]), to-from-2)
 		urgency = urgencyTier + to - from
 		if len(runs) >= p.FanIn-4 {
@@ -24,7 +27,7 @@ func (p Policy) choose(runs []sortedRun, whole bool) (from, to, urgency int) {
 		return from, to, urgency
 	}
 	for i, r := range runs {
-		if !r.sparse || r.size > p.MaxBytes {
+		if !r.sparse {
 			continue
 		}
 		from, to = i, i+1
@@ -83,35 +86,51 @@ func sizesOf(runs []sortedRun) []int64 {
 }
 
 // chooseTier picks a full compaction if one is due, and otherwise the runs of the lowest full tier.
-// sizes is ordered from oldest to newest.
-func (p Policy) chooseTier(sizes []int64, whole bool) (from, to int) {
-	if len(sizes) < 2 {
+// runs is ordered from oldest to newest.
+func (p Policy) chooseTier(runs []sortedRun, whole bool) (from, to int) {
+	if len(runs) < 2 {
 		return 0, 0
 	}
-	above := sum(sizes[1:])
-	worthMerging := len(sizes) >= p.Level0 || above >= p.SmallBytes
-	if whole && above >= sizes[0]/p.Bottom && worthMerging && above+sizes[0] <= p.MaxBytes {
-		return 0, len(sizes)
+	if whole && p.needsFullCompaction(runs) {
+		return 0, len(runs)
 	}
-	for level, top := 0, p.level(p.MaxBytes/p.Ratio); level <= top; level++ {
+	sizes := sizesOf(runs)
+	for level := range p.level(slices.Max(sizes)) + 1 {
 		need := int(p.Ratio)
 		if level == 0 {
 			need = p.Level0
 		}
 		if from, to = p.longestRun(sizes, level, need); to > from {
-			return p.fit(sizes, from, to)
+			return from, to
 		}
 	}
 	return 0, 0
 }
 
-// level returns the tier of a run. Runs too large to merge within MaxBytes are above all tiers.
-func (p Policy) level(size int64) int {
-	if size > p.MaxBytes/p.Ratio {
-		return math.MaxInt
+// needsFullCompaction reports whether the newer runs may have replaced too much of the oldest.
+func (p Policy) needsFullCompaction(runs []sortedRun) bool {
+	oldest := runs[0]
+	var replaced, rows, retractions int64
+	for _, r := range runs[1:] {
+		replaced += r.size
+		rows += r.rows
+		retractions += r.retractions
 	}
-	l := 0
-	for limit := p.SmallBytes; size >= limit; limit *= p.Ratio {
+	// A retraction is as large as its row. Unless an insertion makes up for it, it counts twice: the
+	// stored bytes grow, and the live bytes shrink.
+	insertions := rows - retractions
+	rows += max(0, retractions-insertions)
+	// A tombstone takes a few bytes, however large the row that it deletes.
+	if oldest.size >= p.SmallBytes {
+		replaced = max(replaced, fractionOf(oldest.size, uint64(min(rows, oldest.rows)), uint64(oldest.rows)))
+	}
+	worthMerging := len(runs) >= p.Level0 || replaced >= p.SmallBytes
+	return worthMerging && replaced >= oldest.size/p.Bottom
+}
+
+// level returns the tier of a run.
+func (p Policy) level(size int64) (l int) {
+	for ; size >= p.SmallBytes; size /= p.Ratio {
 		l++
 	}
 	return l
@@ -131,17 +150,6 @@ func (p Policy) longestRun(sizes []int64, level, need int) (from, to int) {
 			from, to = start, end
 		}
 		start = end + 1
-	}
-	return from, to
-}
-
-// fit drops the newest sizes of a sequence until their sum does not exceed MaxBytes.
-func (p Policy) fit(sizes []int64, from, to int) (int, int) {
-	for to-from >= 2 && sum(sizes[from:to]) > p.MaxBytes {
-		to--
-	}
-	if to-from < 2 {
-		return 0, 0
 	}
 	return from, to
 }

@@ -8,13 +8,13 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 )
 
-// usage describes how much of each object is live, and how many references share a segment.
+// usage describes how much of each object is live, and how references share a segment.
 type usage struct {
-	refCount map[segmentAt]int64
-	live     []int64 // by object: bytes that are in use
-	state    int64   // total size of all segments in use
-	pinned   []bool  // by object: it contains something that compaction cannot rewrite
-	sparse   []bool  // by object: it should be rewritten
+	hashes map[segmentAt]uint64 // total width of the references to a segment
+	live   []int64              // by object: bytes that are in use
+	state  int64                // total size of all segments in use
+	pinned []bool               // by object: it contains something that compaction cannot rewrite
+	sparse []bool               // by object: it should be rewritten
 }
 
 // segmentAt identifies a segment.
@@ -27,31 +27,28 @@ type segmentAt struct {
 func measure(manifest *pb.Manifest) usage {
 	n := len(manifest.Objects)
 	u := usage{
-		refCount: map[segmentAt]int64{},
-		live:     make([]int64, n),
-		pinned:   make([]bool, n),
-		sparse:   make([]bool, n),
-	}
-	add := func(object uint32, offset, length int64) {
-		at := segmentAt{object, offset}
-		if u.refCount[at] == 0 {
-			u.live[object] += length
-		}
-		u.refCount[at]++
+		hashes: map[segmentAt]uint64{},
+		live:   make([]int64, n),
+		pinned: make([]bool, n),
+		sparse: make([]bool, n),
 	}
 	for _, r := range checkpoint.References(manifest) {
-		add(r.Object, r.Offset, r.Length)
+		at := segmentAt{r.Object, r.Offset}
+		before := u.hashes[at]
+		after := before + r.Hi - r.Lo
+		u.hashes[at] = after
+		u.live[r.Object] += exposedBytes(r, after) - exposedBytes(r, before)
 	}
 	// Take the sum before sections and pins are added. markSparse scales its limit by state alone.
 	u.state = sum(u.live)
 	// Compaction moves only state. Rewriting an object's segments frees nothing while a section or a
 	// pin still references the object.
-	section := func(object uint32, offset, length int64) {
-		add(object, offset, length)
-		u.pinned[object] = true
-	}
 	for s := range checkpoint.Sections(manifest) {
-		section(s.Object, s.Offset, s.Length)
+		if at := (segmentAt{s.Object, s.Offset}); u.hashes[at] == 0 {
+			u.hashes[at] = checkpoint.HashSpace
+			u.live[s.Object] += s.Length
+		}
+		u.pinned[s.Object] = true
 	}
 	for _, p := range manifest.Pins {
 		for _, o := range p.Objects {
@@ -61,10 +58,37 @@ func measure(manifest *pb.Manifest) usage {
 	return u
 }
 
-// apportioned divides a segment's size and rows evenly among its references.
+// exposedBytes estimates how much of the segment of r is in use, if its references cover this many
+// hashes. Compactions have replaced the rest.
+func exposedBytes(r *pb.Reference, hashes uint64) int64 {
+	return fractionOf(r.Length, hashes, max(r.Span, hashes))
+}
+
+func fractionOf(n int64, part, whole uint64) int64 {
+	return int64(float64(n) * (float64(part) / float64(max(1, whole))))
+}
+
+// apportioned estimates the size and the rows of a segment that lie within the bounds of r.
 func (u usage) apportioned(r *pb.Reference) (bytes, rows int64) {
-	refs := u.refCount[segmentAt{r.Object, r.Offset}]
-	return max(1, r.Length/refs), r.Rows / refs
+	whole := max(r.Span, u.hashes[segmentAt{r.Object, r.Offset}])
+	return max(1, fractionOf(r.Length, r.Hi-r.Lo, whole)), fractionOf(r.Rows, r.Hi-r.Lo, whole)
+}
+
+// stateOf returns the size of a group's state.
+func (u usage) stateOf(manifest *pb.Manifest, group uint32) (total int64) {
+	if len(manifest.Groups) == 1 {
+		return u.state
+	}
+	for _, part := range checkpoint.StatePartitions(manifest) {
+		if part.Group != group {
+			continue
+		}
+		for _, r := range part.Refs {
+			bytes, _ := u.apportioned(r)
+			total += bytes
+		}
+	}
+	return total
 }
 
 // markSparse selects objects to rewrite, like the greedy cleaner of a log-structured file system.

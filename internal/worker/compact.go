@@ -7,6 +7,8 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/sync/semaphore"
+
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/base/clock"
@@ -17,13 +19,14 @@ import (
 )
 
 // compactor runs the compactions that the coordinator schedules and holds their results for the
-// next report. It batches tasks to share requests, and runs large tasks on a separate goroutine.
+// next report. It batches tasks to share requests, and has a separate queue for large tasks.
 type compactor struct {
 	manifest    func() *pb.Manifest // the latest committed one
 	storage     *storage
 	clock       clock.Clock
 	log         *slog.Logger
 	memory      *objstate.Memory // nil: unbounded
+	lanes       int
 	ttls        func(table string) []objstate.TTL
 	notify      func() // called when there is something to report
 	quick, long chan *pb.CompactionTask
@@ -51,8 +54,28 @@ func (c *compactor) offer(t *pb.CompactionTask) {
 	}
 }
 
+// batchBytes is the input size at which a batch is full. A larger batch would save few requests, but
+// delay its results and leave other runners idle.
+const batchBytes = 64 << 20
+
+// runnerMemory is the state budget that a worker needs for each runner. With less, outputs would be
+// small, and the manifest large.
+const runnerMemory = 256 << 20
+
+// runners returns how many batches of each queue run at the same time.
+func (c *compactor) runners() int {
+	n := c.lanes
+	if c.memory != nil {
+		n = min(n, int(c.memory.Limit()/runnerMemory))
+	}
+	return max(1, n)
+}
+
 // serve runs the tasks of one queue until the context ends.
 func (c *compactor) serve(ctx context.Context, tasks <-chan *pb.CompactionTask) {
+	var running sync.WaitGroup
+	defer running.Wait()
+	idle := semaphore.NewWeighted(int64(c.runners()))
 	for {
 		select {
 		case t := <-tasks:
@@ -60,8 +83,14 @@ func (c *compactor) serve(ctx context.Context, tasks <-chan *pb.CompactionTask) 
 				return
 			}
 			for _, batch := range gather(t, tasks) {
-				c.run(ctx, batch)
-				c.notify()
+				if idle.Acquire(ctx, 1) != nil {
+					return
+				}
+				running.Go(func() {
+					defer idle.Release(1)
+					c.run(ctx, batch)
+					c.notify()
+				})
 			}
 		case <-ctx.Done():
 			return
@@ -72,14 +101,18 @@ func (c *compactor) serve(ctx context.Context, tasks <-chan *pb.CompactionTask) 
 // gather drains the queue into batches by term and snapshot number, which determine object keys.
 func gather(first *pb.CompactionTask, tasks <-chan *pb.CompactionTask) [][]*pb.CompactionTask {
 	batches := [][]*pb.CompactionTask{{first}}
+	bytes := compaction.InputBytes(first) // of the last batch
 	for {
 		select {
 		case t := <-tasks:
 			last := &batches[len(batches)-1]
-			if k := (*last)[0].Compaction; k.Term == t.Compaction.Term && k.Snapshot == t.Compaction.Snapshot {
+			k := (*last)[0].Compaction
+			bytes += compaction.InputBytes(t)
+			if k.Term == t.Compaction.Term && k.Snapshot == t.Compaction.Snapshot && bytes <= batchBytes {
 				*last = append(*last, t)
 			} else {
 				batches = append(batches, []*pb.CompactionTask{t})
+				bytes = compaction.InputBytes(t)
 			}
 		default:
 			return batches
@@ -98,13 +131,14 @@ func (c *compactor) run(ctx context.Context, batch []*pb.CompactionTask) {
 		Delete: func(ctx context.Context, key string) {
 			_ = c.storage.bucket.Delete(ctx, key) // if this fails, the next listing finds the object
 		},
-		Output: c.outputBytes(),
 		TTLs:   c.ttls,
 		Now:    func() base.Time { return base.TimeOf(c.clock.Now()) },
 		Failed: func(t *pb.CompactionTask, err error) { c.failed(ctx, t, err) },
 	}
 	if c.memory != nil {
-		x.Limit = max(3*x.Output, c.memory.Limit()/3)
+		share := c.memory.Limit() / int64(c.runners())
+		x.Output = min(max(share/16, 4<<20), 64<<20)
+		x.Limit = max(3*x.Output, share/3)
 	}
 	c.add(x.Run(ctx, c.manifest(), batch)...)
 }
@@ -128,14 +162,6 @@ func (c *compactor) add(done ...*compaction.Result) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.done = append(c.done, done...)
-}
-
-// outputBytes scales the target output size to the memory budget. It returns 0 for the default.
-func (c *compactor) outputBytes() int64 {
-	if c.memory == nil {
-		return 0
-	}
-	return min(max(c.memory.Limit()/16, 4<<20), 64<<20)
 }
 
 // report moves the results into r. Their object indexes start after the objects in p.

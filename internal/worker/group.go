@@ -141,6 +141,7 @@ func (g *group) initReporting(manifest *pb.Manifest) {
 		clock:    cfg.Clock,
 		log:      cfg.Log,
 		memory:   memory,
+		lanes:    cfg.Lanes,
 		ttls:     g.lanes.TTLs,
 		notify:   g.res.notify,
 		quick:    make(chan *pb.CompactionTask, maxTasks),

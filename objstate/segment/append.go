@@ -101,6 +101,11 @@ func (w *Writer) AppendRun(x Run) error {
 	w.dst = append(w.dst, stored...)
 	w.addBlock(b, x.Rows.Key(x.From), x.Rows.Key(x.To-1))
 	w.addHashesOf(x.Rows)
+	for i := range x.Rows.Len() {
+		if x.Rows.retracts(i) {
+			w.retractions++
+		}
+	}
 	return nil
 }
 

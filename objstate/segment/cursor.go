@@ -114,3 +114,6 @@ func (c *Cursor) block() error {
 }
 
 func (r *Rows) hasCounts() bool { return len(r.Cols) > 0 && r.Cols[0].Ints != nil }
+
+// retracts reports whether row i lowers the count of an older version.
+func (r *Rows) retracts(i int) bool { return r.Ops[i] == Add && r.hasCounts() && r.Cols[0].Ints[i] < 0 }

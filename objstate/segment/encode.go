@@ -40,6 +40,7 @@ const (
 // Info describes an encoded segment.
 type Info struct {
 	Rows             int
+	Retractions      int // merge operands with a negative count
 	Length           int64
 	Tail             int64  // total bytes of bloom filter, index and footer
 	CRC              uint32 // CRC32C of the whole segment
@@ -119,6 +120,8 @@ type Writer struct {
 	meta     []byte   // metadata of the last block
 	buffers  [][2]int // offset and length of each buffer in the last block
 	values   []string // scratch: the strings of one column of a block
+
+	retractions int // see Info
 }
 
 // NewWriter returns a Writer that appends a segment to dst. KeyWidth is the length of every key, or
@@ -206,6 +209,8 @@ func (w *Writer) Finish() ([]byte, Info, error) {
 		IndexCRC: indexCRC,
 		MinHash:  w.hashes[0],
 		MaxHash:  w.hashes[len(w.hashes)-1],
+
+		Retractions: w.retractions,
 	}, nil
 }
 

@@ -40,6 +40,9 @@ func (w *Writer) keysAndOps(r *Rows, rows []uint32, keys keyList, add addBuffer)
 			i = int(rows[k])
 		}
 		s[k] = byte(r.Ops[i])
+		if r.retracts(i) {
+			w.retractions++
+		}
 	}
 	add(s, divisor)
 	return []int{0, 0}, nil

@@ -9,10 +9,13 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 )
 
-// Current reports whether a manifest still has all inputs of a task, with the same bounds. If not,
-// the result would be rejected, so the task can be skipped.
+// Current reports whether a task has not timed out, and a manifest still contains all its inputs.
+// If not, the result would be rejected, so the task can be skipped.
 func Current(manifest *pb.Manifest, t *pb.CompactionTask) bool {
 	k := t.Compaction
+	if k.Snapshot < manifest.Floor {
+		return false
+	}
 	for st, p := range checkpoint.StatePartitions(manifest) {
 		// The readers of all splits share one range, so a later partition may still match.
 		if st.Id == k.Stage && p.Lo == k.Lo && p.Hi == k.Hi && hasInputs(manifest, p, t) {
@@ -24,11 +27,7 @@ func Current(manifest *pb.Manifest, t *pb.CompactionTask) bool {
 
 func hasInputs(manifest *pb.Manifest, p *pb.Partition, t *pb.CompactionTask) bool {
 	for _, in := range t.Compaction.Inputs {
-		isInput := func(r *pb.Reference) bool {
-			return manifest.Objects[r.Object].Key == t.Objects[in.Object].Key && r.Offset == in.Offset &&
-				r.Length == in.Length && r.Table == in.Table &&
-				r.PeriodLo == in.PeriodLo && r.PeriodHi == in.PeriodHi && r.Lo == in.Lo && r.Hi == in.Hi
-		}
+		isInput := func(r *pb.Reference) bool { return checkpoint.HasInput(r, manifest.Objects, in, t.Objects) }
 		if !slices.ContainsFunc(p.Refs, isInput) {
 			return false
 		}

@@ -166,6 +166,9 @@ func (b *batch) run(i int, t *pb.CompactionTask) (*Result, error) {
 			Rows:      int64(o.Info.Rows),
 			Snapshot:  d.Task.Snapshot,
 			Continues: o.Continues,
+			Span:      checkpoint.SpanOf(o.Info.Length, o.Bounds.Hi-o.Bounds.Lo),
+
+			Retractions: int64(o.Info.Retractions),
 		}
 		d.Task.Outputs = append(d.Task.Outputs, ref)
 		// Small outputs are buffered in a shared object, which finish uploads. finish patches only
@@ -297,12 +300,14 @@ func AddTo(r *pb.Report, offset int, done []*Result) {
 }
 
 // IsLong reports whether a task takes long enough that other tasks should not wait for it.
-func IsLong(t *pb.CompactionTask) bool {
-	n := int64(0)
+func IsLong(t *pb.CompactionTask) bool { return InputBytes(t) >= checkpoint.LargeCompactionBytes }
+
+// InputBytes estimates how many bytes a task reads.
+func InputBytes(t *pb.CompactionTask) (n int64) {
 	for _, r := range t.Compaction.Inputs {
-		n += r.Length
+		n += int64(float64(r.Length) * checkpoint.ShareOf(r))
 	}
-	return n >= checkpoint.LargeCompactionBytes
+	return n
 }
 
 // Inputs returns the segments that a task merges.

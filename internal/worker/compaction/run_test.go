@@ -193,9 +193,44 @@ func TestFailedAndObsoleteTasks(t *testing.T) {
 		t.Errorf("done %v, failed %v, objects %v", done, b.failed, slices.Sorted(maps.Keys(b.objects)))
 	}
 	gone := b.task(1)
-	gone.Compaction.Inputs[0].Hi--
+	b.manifest.Stages[0].Partitions[0].Refs[1].Hi--
 	done = b.runner.Run(t.Context(), b.manifest, []*pb.CompactionTask{gone})
 	if len(done) != 1 || done[0].Task.Failed || done[0].Task.Term != 0 || done[0].Task.Snapshot != 7 || len(done[0].Task.Outputs) > 0 {
 		t.Errorf("task whose input has another hash range now: %v", done)
+	}
+}
+
+// The policy needs the span and the retractions of an output, also of blocks that were only copied.
+func TestOutputsDescribeTheirRows(t *testing.T) {
+	const n = 1 << 16
+	rows := segment.New(schema)
+	for i := range uint32(n) {
+		rows.KeyBytes = binary.BigEndian.AppendUint32(rows.KeyBytes, i<<16)
+		rows.KeyOffsets = append(rows.KeyOffsets, uint32(len(rows.KeyBytes)))
+		rows.Ops = append(rows.Ops, segment.Add)
+		rows.Cols[0].Ints = append(rows.Cols[0].Ints, int64(uint64(i+1)*0x9e3779b97f4a7c15>>1|uint64(i)<<63))
+	}
+	seg, info, err := segment.Encode(nil, schema, rows, segment.Order{}, segment.Options{Codec: segment.LZ4})
+	if err != nil || info.Retractions != n/2 {
+		t.Fatalf("got %+v, %v; want %d retractions", info, err, n/2)
+	}
+	b := newFixture(t, 1)
+	b.objects["in"] = seg
+	ref := b.manifest.Stages[0].Partitions[0].Refs[0]
+	ref.Length, ref.Crc = info.Length, info.CRC
+	task := b.task(0)
+	task.Compaction.Inputs[0].Hi /= 2
+	outputs := b.runner.Run(t.Context(), b.manifest, []*pb.CompactionTask{task})[0].Task.Outputs
+	if len(outputs) != 1 || outputs[0].Retractions != n/4 || outputs[0].Span != checkpoint.HashSpace/2 {
+		t.Errorf("got %v, want %d retractions in half of the hashes", outputs, n/4)
+	}
+}
+
+func TestATaskBelowTheFloorIsObsolete(t *testing.T) {
+	b := newFixture(t, 1)
+	task := b.task(0)
+	b.manifest.Floor = task.Compaction.Snapshot + 1
+	if Current(b.manifest, task) {
+		t.Error("a task that has timed out in the queue would still run")
 	}
 }

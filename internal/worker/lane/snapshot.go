@@ -392,6 +392,10 @@ func (p *part) partitions(refs map[rowkey.Range][]*pb.Reference, expired []*pb.E
 
 // reference returns the reference of one partition to the segment, given where it is stored.
 func (s segmentBytes) reference(rng rowkey.Range, object uint32, offset int64) *pb.Reference {
+	var hashes uint64
+	for _, written := range s.meta.Ranges {
+		hashes += written.Hi - written.Lo
+	}
 	return &pb.Reference{
 		Table:    s.meta.Table,
 		Object:   object,
@@ -405,6 +409,9 @@ func (s segmentBytes) reference(rng rowkey.Range, object uint32, offset int64) *
 		Tail:     s.meta.Info.Tail,
 		Lo:       rng.Lo,
 		Hi:       rng.Hi,
+		Span:     checkpoint.SpanOf(s.meta.Info.Length, hashes),
+
+		Retractions: int64(s.meta.Info.Retractions),
 	}
 }
 

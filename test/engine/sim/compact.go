@@ -37,6 +37,9 @@ func (g *group) compact() {
 				rows = append(rows, x)
 			}
 		}
+		if r.Span > 0 {
+			g.j.stats["compactions of what another has left"]++
+		}
 		table = r.Table
 		c.Inputs = append(c.Inputs, &pb.Reference{
 			Table:    r.Table,

@@ -141,6 +141,7 @@ func (j *job) startCoordinator() {
 		Inline:            j.inline,
 		Random:            j.name,
 	}
+	settings.Policy.MaxBytes = j.maxCompaction
 	if j.splitSchedule != nil {
 		settings.Listed = []string{"src"}
 	}

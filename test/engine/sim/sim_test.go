@@ -136,6 +136,14 @@ func TestInlinedSeeds(t *testing.T) {
 	runSeeds(t, 150, Inlined, wantedInlined)
 }
 
+// TestBisectedSeeds runs random histories in which compactions take a part of a partition's hashes.
+func TestBisectedSeeds(t *testing.T) {
+	tier.Integration(t)
+	runSeeds(t, 40, Bisected, []string{
+		"compactions of what another has left", "compactions applied", "workers killed", "rescaled", "restores",
+	})
+}
+
 // runSeeds runs n random histories, unless flags select the seeds.
 func runSeeds(t *testing.T, n int, kind Kind, wanted []string) {
 	if *seedFlag >= 0 {

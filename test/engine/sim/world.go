@@ -43,6 +43,7 @@ type world struct {
 	logged        bool                // the history is of the kind Logged
 	staged        bool                // each worker runs one stage, like the tasks of a function
 	inline        coord.InlineLimits  // zero unless the history is of the kind Inlined
+	maxCompaction int64               // bytes; zero unless the history is of the kind Bisected
 
 	edited  bool                               // the history is of the kind Edited
 	edits   int                                // number of edits
@@ -60,10 +61,11 @@ const (
 	// Invocations are short-lived processes that each run the whole job. They may overlap, and each
 	// commits its takeover together with its first checkpoint.
 	Invocations
-	Logged  // like Steady, but the job has a view with a history, and a follower
-	Edited  // like Steady, but edits replace the definition of a view
-	Inlined // any of the other kinds, with small snapshots inside the manifest
-	Synced  // like Steady, Live or Edited, but clients wait for the views to include their rows
+	Logged   // like Steady, but the job has a view with a history, and a follower
+	Edited   // like Steady, but edits replace the definition of a view
+	Inlined  // any of the other kinds, with small snapshots inside the manifest
+	Synced   // like Steady, Live or Edited, but clients wait for the views to include their rows
+	Bisected // like Steady, but a partition is too large for one compaction
 )
 
 func newWorld(c *choices, rules Rules, workers int, kind Kind) *world {
@@ -85,6 +87,8 @@ func newWorld(c *choices, rules Rules, workers int, kind Kind) *world {
 		w.newSplitSchedule()
 	case Invocations:
 		w.invocations = true
+	case Bisected:
+		w.maxCompaction = 8 << c.intn(2)
 	case Logged:
 		w.logged = true
 	case Edited:
