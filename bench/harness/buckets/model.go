@@ -15,12 +15,15 @@ import (
 	"github.com/sabot-stream/sabot/internal/testutil/fault"
 )
 
-// StartModel serves an in-memory bucket behind the model fault.S3, and returns its URL. It exports
-// credentials and a certificate, which it stores in dir, to this process's environment.
+// StartModel serves a bucket behind the model fault.S3, and returns its URL. It stores large packs and a
+// certificate in dir, and exports credentials and the certificate to this process's environment.
 //
 // It uses TLS because over plain HTTP the client would sign every byte, which it does not on S3.
 func StartModel(dir string) (bucket string, stop func(), err error) {
-	objects := s3mem.New()
+	objects := spilling{s3mem.New(), filepath.Join(dir, "packs")}
+	if err := os.MkdirAll(objects.dir, 0o755); err != nil {
+		return "", nil, err
+	}
 	if err := objects.CreateBucket(bucketName); err != nil {
 		return "", nil, err
 	}
@@ -40,6 +43,7 @@ func StartModel(dir string) (bucket string, stop func(), err error) {
 	stop = func() {
 		server.CloseClientConnections() // ends the requests that the model never answers
 		server.Close()
+		_ = os.RemoveAll(objects.dir) // the caller removes dir in the end
 	}
 	return urlOf(server.URL), stop, nil
 }

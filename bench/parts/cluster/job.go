@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/datagen"
 	"github.com/sabot-stream/sabot/run"
 )
@@ -86,16 +87,16 @@ func Job(p Params) *sabot.Job {
 	case "sessions":
 		p.sessions(job)
 	default:
-		p.latestRows(job)
+		p.latestRows(job, p.source())
 	}
 	return job
 }
 
 // latestRows builds the default job: a generator, one shuffle, a process function and optional
 // windows.
-func (p Params) latestRows(job *sabot.Job) {
+func (p Params) latestRows(job *sabot.Job, source connectors.Source) {
 	at := sabot.EventTime("at", sabot.Ordered()) // generated times may run ahead of the clock
-	keyed := sabot.Map(job.Source("rows", p.source(), at), "key", func(m sourceRow) (keyedRow, error) {
+	keyed := sabot.Map(job.Source("rows", source, at), "key", func(m sourceRow) (keyedRow, error) {
 		return keyedRow{m.Row, m.At, m.Value, m.Created, m.Row % p.Keys}, nil
 	}).KeyBy("user_key")
 	rows, seen := sabot.Process(keyed, "latest", p.latest), sampler[outputRow]{folder: p.Samples, line: outputRow.line}
