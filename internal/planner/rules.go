@@ -147,13 +147,13 @@ func pushRuntimeFilter(n *Node) string {
 	return n.enable(operator.MaterializeLate, "builds only the rows that "+next.Spec.Name+" keeps")
 }
 
-// preAggregate splits an aggregation in two phases around an exchange between workers.
+// preAggregate splits an aggregation in two phases around an exchange.
 func preAggregate(n *Node) string {
 	if n.NewPreAggregator() == nil {
 		return ""
 	}
 	n.Enabled |= operator.PreAggregate
-	return "sends partial aggregates between workers"
+	return "sends partial aggregates"
 }
 
 // scanDictionaries lets a source keep the dictionary encoding of its files.

@@ -57,7 +57,7 @@ func isSequential(p *plan.Plan, source *plan.Node) bool {
 }
 
 // mayDivide returns connectors.DescribeRequest.MayDivide for a source. Twins get the same answer,
-// because they share a reader only for equal splits.
+// because only equal splits can share a reader.
 func mayDivide(p *plan.Plan, source *plan.Node) bool {
 	if connectors.OfSource(source.Impl).WholeOf == nil {
 		return false

@@ -16,14 +16,14 @@ import (
 )
 
 // PreAggregator is the local phase of two-phase aggregation, also known as a combiner. Before a
-// shuffle between workers, it reduces a lane's rows to one row of accumulators per key and pane.
+// shuffle, it reduces a lane's rows to one row of accumulators per key and pane.
 // The downstream window or group aggregation merges these partial aggregates.
 //
 // A count(DISTINCT x) has no partial aggregate. The first row with each value is sent as it is, and
 // only the repeats, which cannot change that count, are reduced.
 //
 // Between workers, every row passes through the bucket, so sending fewer rows saves both requests
-// and CPU time. Within one worker, combining would only do the aggregation's work twice.
+// and CPU time. Within one worker, it spreads the work of a few groups over all lanes.
 type PreAggregator struct {
 	aggs   *aggfunc.List     // the operator's aggregates without distinct counts, then a row count
 	bounds *calendar.Windows // nil without windows
@@ -241,6 +241,7 @@ func (p *PreAggregator) Take() (out []*batch.Batch) {
 	case p.rowsOut+p.unreduced > p.rowsIn/2, hasManyValues:
 		p.backoff = min(2*p.backoff+1, maxPause)
 		p.pause = p.backoff
+		p.free = nil // No memory budget counts these tables.
 	default:
 		p.backoff = 0
 	}

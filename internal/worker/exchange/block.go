@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -101,7 +102,7 @@ func (e *encoder) prepare(to edge, b *batch.Batch, partial bool) (recordHeader, 
 		h.kind, view.Keys, view.Hashes = kindPartials, b.Keys, b.Hashes
 	}
 	for i, c := range b.Cols {
-		if t, ok := c.(*array.Timestamp); ok && len(b.Times) > 0 && &timesOf(t)[0] == &b.Times[0] {
+		if t, ok := c.(*array.Timestamp); ok && len(b.Times) > 0 && slices.Equal(timesOf(t), b.Times) {
 			h.timeColumn, view.Times = i+1, nil
 		}
 	}

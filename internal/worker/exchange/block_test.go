@@ -52,9 +52,9 @@ func TestEventTimeColumnIsSentOnce(t *testing.T) {
 		build.AppendInt(0, at)
 	}
 	b := batch.New(schema, build.Build(), 3, nil)
-	b.Times = []int64{10, 20, 30}
+	b.Times = []int64{10, 20, 31}
 	twice := encoded(b, []int32{0, 2})
-	b.Times = timesOf(b.Cols[0].(*array.Timestamp))
+	b.Times = slices.Clone(timesOf(b.Cols[0].(*array.Timestamp))) // as in a collected batch
 	once := encoded(b, []int32{0, 2})
 	got, _, err := decodeRecord(once, inputOf(schema))
 	if err != nil || !slices.Equal(got.rows.Times, []int64{10, 30}) || len(twice)-len(once) != 16 {

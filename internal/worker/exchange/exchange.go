@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
@@ -108,6 +109,8 @@ type Exchange struct {
 	readers  map[origin]*reader
 	samplers []*sampler // by receiving stage; nil if the group takes no samples for it
 	pool     *pool
+
+	busySenders map[edge]*atomic.Int32 // see Sender
 }
 
 // edge identifies an input of a keyed stage.
@@ -123,6 +126,7 @@ func New(cfg Config, manifest *pb.Manifest) *Exchange {
 	if checkpoint.Distributed(manifest) {
 		depth = distributedQueueDepth
 	}
+	x.busySenders = map[edge]*atomic.Int32{}
 	x.pool = newPool(cfg.Memory, checkpoint.Distributed(manifest))
 	incoming := &incomingMemory{free: cfg.Memory}
 	gates := make([]*gate, len(cfg.Stages))

@@ -2,6 +2,7 @@ package exchange
 
 import (
 	"slices"
+	"sync/atomic"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
@@ -40,7 +41,11 @@ type Sender struct {
 	combiner  Combiner // may be nil
 	collector collector
 	held      int64 // the bytes of both, as the pool knows them
-	rows      int   // since the last barrier
+
+	// With a combiner: the rows since the last barrier, and the senders of the input that have
+	// reached minCombined.
+	rows        int
+	busySenders *atomic.Int32
 
 	watermark base.Time // of the lane
 	deferred  int       // advances of the watermark that wait behind held rows
@@ -75,9 +80,11 @@ func (x *Exchange) NewSender(stage, input int, p Producer) (*Sender, error) {
 	if in.Hold != Never {
 		s.collector = newCollector(receivers)
 	}
-	// A single upstream lane that pre-aggregates would take the work of all receivers.
-	spreadsWork := in.Hold == UntilBarrier && receivers > 1 && len(x.cfg.Stages[in.Feed.Stage].Lanes) > 1
-	if in.NewCombiner != nil && (s.out != nil || spreadsWork) {
+	if in.NewCombiner != nil && (s.out != nil || (in.Hold == UntilBarrier && receivers > 1)) {
+		if x.busySenders[to] == nil {
+			x.busySenders[to] = new(atomic.Int32)
+		}
+		s.busySenders = x.busySenders[to]
 		s.combiner = in.NewCombiner()
 	}
 	return s, nil
@@ -93,13 +100,15 @@ func (s *Sender) Send(b *batch.Batch) error {
 	}
 	s.account()
 	isShort := !s.x.pool.mayHold(s.held)
-	if bytes := s.partialBytes(); bytes >= minSize && (isShort || bytes >= s.maxPartials()) {
+	if bytes := s.partialBytes(); bytes > 0 && (isShort || bytes >= s.maxPartials()) {
 		if err := s.flushCombiner(); err != nil {
 			return err
 		}
 	}
 	if isShort || s.collector.isFull() {
-		return s.Flush()
+		if err := s.collector.flush(s.routeRows); err != nil {
+			return err
+		}
 	}
 	return s.afterRouting()
 }
@@ -113,8 +122,7 @@ func (s *Sender) add(b *batch.Batch) (err error) {
 			return err
 		}
 	}
-	s.rows += b.N
-	if s.combiner != nil && (s.out != nil || s.rows >= minCombined) && s.combiner.Add(b) {
+	if s.combiner != nil && s.shouldCombine(b.N) && s.combiner.Add(b) {
 		return nil
 	}
 	isLarge := s.collector.isLarge(b)
@@ -138,6 +146,16 @@ func (s *Sender) add(b *batch.Batch) (err error) {
 	}
 	b.Release()
 	return nil
+}
+
+// shouldCombine counts some rows, and reports whether to offer them to the combiner.
+func (s *Sender) shouldCombine(rows int) bool {
+	if s.rows < minCombined && s.rows+rows >= minCombined {
+		s.busySenders.Add(1)
+	}
+	s.rows += rows
+	// Within one process, the only busy sender would take over the work of all receivers.
+	return s.out != nil || (s.rows >= minCombined && s.busySenders.Load() > 1)
 }
 
 func (s *Sender) partialBytes() int64 {
@@ -164,6 +182,9 @@ func (s *Sender) account() {
 
 // Flush routes the collected rows.
 func (s *Sender) Flush() error {
+	if s.collector.rows == 0 { // An idle lane must not wait for credit.
+		return nil
+	}
 	if err := s.collector.flush(s.routeRows); err != nil {
 		return err
 	}
@@ -293,6 +314,9 @@ func (s *Sender) Barrier(n Snapshot, partial bool) error {
 	}
 	if err := s.flushAll(); err != nil {
 		return err
+	}
+	if s.rows >= minCombined {
+		s.busySenders.Add(-1)
 	}
 	s.rows = 0
 	m := Message{Barrier: n, Partial: partial}

@@ -13,16 +13,17 @@ import (
 	"github.com/sabot-stream/sabot/run"
 )
 
-// The lanes that read do the work of a sum with one group, and not the lane that owns the group.
+// The lanes that read do the work of a sum with one group, and not the lane that owns the group. A
+// single reader keeps none of that work.
 func TestBusyLanesPreAggregate(t *testing.T) {
 	tier.Full(t)
 	const lanes, rows = 32, 4_000_000
-	for _, disabled := range [][]string{nil, {"partial-aggregation"}} {
+	for _, splits := range []int{lanes, 1} {
 		job := sabot.NewJob("sum")
-		job.Source("rows", datagen.Source{Rows: rows, Splits: lanes, Keys: 1}).
+		job.Source("rows", datagen.Source{Rows: rows, Splits: splits, Keys: 1}).
 			KeyBy("key").Aggregate("sum", sabot.Sum("value").As("value")).View("total")
 		bucket := mem.New()
-		o := run.Options{Store: bucket, Lanes: lanes, Checkpoint: time.Hour, CacheSize: -1, DisableRules: disabled}
+		o := run.Options{Store: bucket, Lanes: lanes, Checkpoint: time.Hour, CacheSize: -1}
 		if _, err := run.Run(t.Context(), job, o); err != nil {
 			t.Fatal(err)
 		}
@@ -37,8 +38,8 @@ func TestBusyLanesPreAggregate(t *testing.T) {
 				arrived = op.RowsIn
 			}
 		}
-		if (arrived < rows/10) != (disabled == nil) {
-			t.Errorf("without the rules %q, the lane of the sum got %d of %d rows", disabled, arrived, rows)
+		if (arrived < rows/5) != (splits > 1) {
+			t.Errorf("with %d splits, the lane of the sum got %d of %d rows", splits, arrived, rows)
 		}
 	}
 }
