@@ -14,7 +14,7 @@ import (
 // load if that is known, and otherwise by count. Each stage needs a group that may run it.
 //
 // By count alone, the owner of a hot partition would get as many others as every other group.
-func assign(manifest *pb.Manifest, loads loads) {
+func assign(manifest *pb.Manifest, loads loads, d demands) {
 	candidates := func(stage uint32) (ids []uint32) {
 		for _, g := range manifest.Groups {
 			if checkpoint.RunsStage(g, stage) {
@@ -23,7 +23,7 @@ func assign(manifest *pb.Manifest, loads loads) {
 		}
 		return ids
 	}
-	assignSplits(manifest, candidates(0))
+	assignSplits(manifest, d, candidates(0))
 	for _, stages := range checkpoint.Colocated(manifest) {
 		assignPartitions(stages, loads, candidates(stages[0].Id))
 	}
@@ -75,48 +75,7 @@ func assignPartitions(stages []*pb.Stage, loads loads, live []uint32) {
 	}
 }
 
-func assignSplits(manifest *pb.Manifest, live []uint32) {
-	logs := map[string]uint32{} // the group that reads each change log
-	for _, src := range manifest.Sources {
-		// Balance waiting splits separately. Otherwise one group could get all the files and
-		// another all the topic partitions that follow them, and each would be idle half of the
-		// time.
-		var open, waiting []owned
-		for _, sp := range src.Splits {
-			switch {
-			case src.ChangeLog != "":
-				if _, ok := logs[src.ChangeLog]; !ok {
-					logs[src.ChangeLog] = singleOwner(live, sp.Group)[0]
-				}
-				sp.Group = logs[src.ChangeLog]
-			case !sp.Ended && len(sp.After) > 0:
-				waiting = append(waiting, &sp.Group)
-			case !sp.Ended:
-				open = append(open, &sp.Group)
-			default:
-				// An ended split causes no load, but reports must still cover it, so it needs a
-				// live owner.
-				sp.Group = singleOwner(live, sp.Group)[0]
-			}
-		}
-		if src.Sequential && len(open) > 0 {
-			divide(open, singleOwner(live, *open[0]))
-		} else {
-			divide(open, live)
-		}
-		divide(waiting, live)
-	}
-}
-
-// singleOwner picks one live group, preferring the current owner.
-func singleOwner(live []uint32, owner uint32) []uint32 {
-	if slices.Contains(live, owner) {
-		return []uint32{owner}
-	}
-	return live[:1]
-}
-
-// owned points to the owner of a split or partition.
+// owned points to the owner of a partition.
 type owned = *uint32
 
 // divide balances items over the live groups by count. It keeps adjacent items together where

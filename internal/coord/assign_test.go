@@ -34,7 +34,7 @@ func assignTo(manifest *pb.Manifest, groups ...uint32) {
 	for _, id := range groups {
 		manifest.Groups = append(manifest.Groups, &pb.Group{Id: id})
 	}
-	assign(manifest, nil)
+	assign(manifest, nil, nil)
 }
 
 // ownersOf returns the owner of each split and partition as text, and the number that each group
@@ -203,7 +203,7 @@ func TestAssignKeepsImportsWithTheirOwners(t *testing.T) {
 			busy[laneKey{3, p.Lo}] = 1
 		}
 	}
-	assign(manifest, busy)
+	assign(manifest, busy, nil)
 	owners := func(st *pb.Stage) (groups []uint32) {
 		for _, p := range st.Partitions {
 			groups = append(groups, p.Group)

@@ -305,6 +305,10 @@ func (m *Machine) discover(body *pb.Manifest, now time.Time) (changed bool) {
 		}
 	}
 	m.abandoned = nil
+	if len(m.listings) == 0 {
+		return changed
+	}
+	m.traffic.retire(m.splits(body, now))
 	for _, listings := range m.listings {
 		m.releaseArchives(listings)
 		if areStale(body, listings) {
@@ -313,7 +317,7 @@ func (m *Machine) discover(body *pb.Manifest, now time.Time) (changed bool) {
 		}
 		var missing []*pb.Split
 		for _, l := range listings {
-			f := checkpoint.Discovered(body, l, splitOwners(body))
+			f := checkpoint.Discovered(body, l, func() uint32 { return unplaced })
 			changed = changed || f.Changed
 			missing = append(missing, f.Missing...)
 			for _, w := range f.Warnings {
@@ -326,21 +330,6 @@ func (m *Machine) discover(body *pb.Manifest, now time.Time) (changed bool) {
 		m.noteListed(listings, missing, now)
 	}
 	clear(m.listings)
+	assignNewSplits(body, m.traffic.demands(m.splits(body, now)))
 	return changed
-}
-
-// splitOwners returns a function that gives each new split to the group with the fewest open
-// splits. It counts its own choices, because the splits of a listing join body only at the end.
-func splitOwners(body *pb.Manifest) func() uint32 {
-	groups, open := checkpoint.GroupsIn(body, 0), map[uint32]int{}
-	for _, s := range checkpoint.Splits(body) {
-		if !s.Ended {
-			open[s.Group]++
-		}
-	}
-	return func() uint32 {
-		group := slices.MinFunc(groups, func(a, b uint32) int { return cmp.Compare(open[a], open[b]) })
-		open[group]++
-		return group
-	}
 }

@@ -89,6 +89,8 @@ type Machine struct {
 	restarting  bool          // the generation has failed, and the next manifest starts another
 	hasAssigned bool          // this term has started some workers
 	quarantine  quarantine
+	traffic     traffic
+	balancedAt  time.Time // see checkBalance
 
 	listings map[string][]checkpoint.Listing // pending discoveries, by their first source
 	archives map[string]uint64               // numbers of uncommitted archives, by source
@@ -214,6 +216,7 @@ func NewMachine(manifest *pb.Manifest, set Settings, now time.Time) *Machine {
 		garbage:     map[string]bool{},
 		advised:     map[string]bool{},
 		quarantine:  quarantine{},
+		traffic:     traffic{inflows: map[splitKey]inflow{}},
 		listings:    map[string][]checkpoint.Listing{},
 		archives:    map[string]uint64{},
 		rounds:      firstRound(manifest, set, now),
@@ -292,7 +295,9 @@ func (m *Machine) updateProgress(w *member, p *pb.Progress, now time.Time) {
 		w.progress.Load = nil
 		m.chargeWork(p.Load, w.observed.at, now)
 		w.observed = w.observed.next(p.Load, m.manifest, w.group, now)
+		m.traffic.observe(m.manifest, w)
 		m.checkSpeed(w, now)
+		m.checkBalance(now)
 	}
 	if p.Replan {
 		m.RequestReplan(now)

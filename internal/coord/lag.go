@@ -1,6 +1,9 @@
 package coord
 
-import "time"
+import (
+	"math"
+	"time"
+)
 
 // SourceLag is the backlog of a source: rows that are available and have not been read.
 type SourceLag struct {
@@ -12,6 +15,22 @@ type SourceLag struct {
 // LagOf returns a lower bound for the backlog of each source. If a split reports only bytes, its
 // rows are estimated from the source's average row size.
 func LagOf(splits []SplitStatus) map[string]SourceLag {
+	densities := rowsPerByte(splits)
+	all := map[string]SourceLag{}
+	for _, s := range splits {
+		l, ok := all[s.Source]
+		if !ok {
+			l = SourceLag{-1, -1, -1}
+		}
+		rows := s.unreadRows(densities)
+		l.Rows, l.Bytes, l.Since = plusKnown(l.Rows, rows), plusKnown(l.Bytes, s.LagBytes), max(l.Since, s.Lag)
+		all[s.Source] = l
+	}
+	return all
+}
+
+// rowsPerByte returns the density of each source of which some bytes have been read.
+func rowsPerByte(splits []SplitStatus) map[string]float64 {
 	type read struct{ rows, bytes int64 }
 	given := map[string]read{}
 	for _, s := range splits {
@@ -20,20 +39,21 @@ func LagOf(splits []SplitStatus) map[string]SourceLag {
 			given[s.Source] = read{r.rows + s.Rows, r.bytes + s.Bytes - s.LagBytes}
 		}
 	}
-	all := map[string]SourceLag{}
-	for _, s := range splits {
-		l, ok := all[s.Source]
-		if !ok {
-			l = SourceLag{-1, -1, -1}
+	densities := map[string]float64{}
+	for source, r := range given {
+		if r.bytes > 0 {
+			densities[source] = float64(r.rows) / float64(r.bytes)
 		}
-		rows := s.LagRows
-		if r := given[s.Source]; rows < 0 && s.LagBytes >= 0 && r.bytes > 0 {
-			rows = int64(float64(s.LagBytes) * float64(r.rows) / float64(r.bytes))
-		}
-		l.Rows, l.Bytes, l.Since = plusKnown(l.Rows, rows), plusKnown(l.Bytes, s.LagBytes), max(l.Since, s.Lag)
-		all[s.Source] = l
 	}
-	return all
+	return densities
+}
+
+// unreadRows returns the lag in rows, estimated from bytes if necessary, or -1 if it is unknown.
+func (s SplitStatus) unreadRows(densities map[string]float64) int64 {
+	if density, ok := densities[s.Source]; ok && s.LagRows < 0 && s.LagBytes >= 0 {
+		return int64(math.Round(float64(s.LagBytes) * density))
+	}
+	return s.LagRows
 }
 
 // plusKnown adds two numbers, either of which may be unknown (-1).

@@ -34,6 +34,7 @@ type member struct {
 	base         int64     // rows of its splits in the manifest from which it started
 	snapshotRows int64     // rows read when the last checkpoint was requested
 	slowSince    time.Time // zero: it keeps pace with the other workers
+	arrears      arrears
 }
 
 func (m *Machine) member(id WorkerID) *member {
@@ -247,12 +248,14 @@ func (m *Machine) start(now time.Time) {
 		return
 	}
 	m.finals, m.stopFrom = 0, m.next // the restart may have abandoned the last checkpoint of a stop
+	m.traffic.started = now
 	for _, w := range m.members {
 		if !w.hasGroup {
 			continue
 		}
 		m.hasAssigned = true
 		w.assigned, w.observed, w.slowSince = true, observation{}, time.Time{}
+		w.arrears = arrears{}
 		w.base, w.snapshotRows = m.stats().rows[w.group], 0
 		m.send(w, &pb.ToWorker{Message: &pb.ToWorker_Assignment{Assignment: &pb.Assignment{
 			Manifest: m.manifestFor(w),

@@ -1,6 +1,7 @@
 package coord
 
 import (
+	"slices"
 	"time"
 
 	"github.com/sabot-stream/sabot/checkpoint"
@@ -14,16 +15,15 @@ type observation struct {
 	splits map[splitKey]*pb.SplitLoad
 	marks  map[any]mark    // keys are of type splitKey, laneKey or inputKey
 	work   map[uint32]work // by stage
-	// Like work, these are exponentially decaying sums.
-	splitRows map[splitKey]float64 // of rows per second
-	reports   float64              // of the number of reports
+
+	reports float64 // their number, which decays like the sums in work
 }
 
 // work holds exponentially decaying sums over the load reports of a stage. A single report says little,
 // because rows from other workers arrive in bursts.
 type work struct {
 	rows, busy float64 // of all lanes
-	peak       float64 // utilization of the busiest lane
+	peak       float64 // highest fraction of time for which a lane worked or waited to send rows
 }
 
 const workDecay = 0.9
@@ -90,19 +90,22 @@ func (t observation) next(l *pb.Load, manifest *pb.Manifest, group uint32, now t
 
 // addWork decays the sums of the previous observation and adds the new report to them.
 func (t *observation) addWork(was observation) {
-	t.work, t.splitRows, t.reports = map[uint32]work{}, map[splitKey]float64{}, was.reports*workDecay+1
+	t.work = map[uint32]work{}
+	t.reports = was.reports*workDecay + 1
+	isKeyBound := slices.ContainsFunc(t.load.Lanes, func(x *pb.LaneLoad) bool {
+		return x.Stage > 0 && x.Busy >= saturated
+	})
 	for _, x := range t.load.Lanes {
+		occupied := x.Busy
+		if !isKeyBound { // Otherwise the rows would wait for that keyed lane wherever they were read.
+			occupied += x.Blocked
+		}
 		w, busy := t.work[x.Stage], x.Busy-x.Throttled
-		t.work[x.Stage] = work{w.rows + x.RowsPerSecond, w.busy + busy, max(w.peak, busy)}
+		t.work[x.Stage] = work{w.rows + x.RowsPerSecond, w.busy + busy, max(w.peak, occupied)}
 	}
 	for stage, old := range was.work {
 		w := t.work[stage]
 		t.work[stage] = work{w.rows + old.rows*workDecay, w.busy + old.busy*workDecay, w.peak + old.peak*workDecay}
-	}
-	for k, s := range t.splits {
-		if old, seconds := was.splits[k], t.at.Sub(was.at).Seconds(); old != nil && seconds > 0 {
-			t.splitRows[k] = was.splitRows[k]*workDecay + float64(s.Rows-old.Rows)/seconds
-		}
 	}
 }
 
@@ -121,8 +124,8 @@ type SplitStatus struct {
 	Still       time.Duration // how long neither its rows nor its watermark have changed; 0: unknown
 }
 
-// splits returns the status of every split.
-func (m *Machine) splits(now time.Time) []SplitStatus {
+// splits returns the status of every split of the committed manifest or of the next one.
+func (m *Machine) splits(manifest *pb.Manifest, now time.Time) []SplitStatus {
 	by := map[uint32]observation{}
 	unreachable := map[string]bool{} // sources and sinks, by name
 	for _, w := range m.members {
@@ -138,7 +141,7 @@ func (m *Machine) splits(now time.Time) []SplitStatus {
 		unreachable[o.Source] = true
 	}
 	var all []SplitStatus
-	for src, s := range checkpoint.Splits(m.manifest) {
+	for src, s := range checkpoint.Splits(manifest) {
 		x := splitStatus(src.Name, s, by[s.Group], now)
 		if x.Ended && unreachable[src.Name] { // its zeros would add up to a source that has caught up
 			x.LagRows, x.LagBytes, x.Lag = -1, -1, -1

@@ -18,6 +18,8 @@ type reassignment struct {
 	at    time.Time // not before this time
 	from  uint64    // lowest number of that checkpoint; 0 before the time has come
 	until time.Time // when a leaving worker stops waiting for it; zero: none is leaving
+
+	forLoad bool // splits must move even if the workers stay the same
 }
 
 // lastCheckpointTimeout bounds how long a leaving worker waits for its last checkpoint.
@@ -46,7 +48,7 @@ func (m *Machine) beginReassignment(now time.Time) {
 	d.from = m.next
 	staying := m.staying()
 	moves := func(w *member) bool { return w.hasGroup != slices.Contains(staying, w) }
-	if m.rescale == 0 && !m.restarting && m.find(moves) == nil {
+	if m.rescale == 0 && !d.forLoad && !m.restarting && m.find(moves) == nil {
 		m.reassign = nil
 	}
 }
@@ -158,7 +160,8 @@ func (m *Machine) startSingle(now time.Time) {
 
 // redistribute gives the next manifest one group for each worker that stays, and rebalances it.
 func (m *Machine) redistribute(body *pb.Manifest) {
-	workers, loads, splits := m.staying(), m.loads(), m.splits(m.lastCommit)
+	workers, loads := m.staying(), m.loads()
+	demands := m.traffic.demands(m.splits(body, m.lastCommit))
 	for _, w := range m.members {
 		w.hasGroup = w.hasGroup && slices.Contains(workers, w)
 	}
@@ -197,8 +200,6 @@ func (m *Machine) redistribute(body *pb.Manifest) {
 	} else {
 		m.log(false, "rescaled", "partitions", n)
 	}
-	assign(body, loads)
-	dealByLag(body, splits)
-	checkpoint.ColocateTwins(body)
+	assign(body, loads, demands)
 	m.reassign, m.rescale = nil, 0
 }

@@ -20,7 +20,7 @@ func (m *Machine) record(body *pb.Manifest, c *commitInFlight, now time.Time) {
 	for _, t := range c.snapshots {
 		o.Slowest = checkpoint.SlowerSnapshot(o.Slowest, t)
 	}
-	for _, l := range LagOf(m.splits(now)) {
+	for _, l := range LagOf(m.splits(m.manifest, now)) {
 		o.LagRows, o.Lag = plusKnown(o.LagRows, l.Rows), max(o.Lag, l.Since)
 	}
 	for _, w := range m.members {

@@ -7,18 +7,10 @@ import (
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/internal/coord/scaling"
 )
 
-const (
-	// saturated is the utilization from which a lane limits the job.
-	saturated = 0.8
-	// dominant is the fraction of a lane's work that one key or split must cause to be its limit.
-	// Moving the rest elsewhere would then gain a third at most.
-	dominant = 0.75
-	// minExcess keeps sampling errors from marking a key that has exactly a fair share.
-	minExcess = 1.1
-)
+// minExcess keeps sampling errors from marking a key that has exactly a fair share.
+const minExcess = 1.1
 
 // HotKey is a key that has more of a stage's rows than a worker's fair share.
 type HotKey struct {
@@ -71,64 +63,4 @@ func (s Status) DescribeHotKeys() (out []string) {
 	}
 	addFindings(&out, found)
 	return out
-}
-
-// bottleneck reports whether each saturated lane works mostly for one key or one split, which no
-// other worker can share. If any saturated lane has work that could move, more workers would still
-// help.
-func (m *Machine) bottleneck(hot []HotKey) (found scaling.Bottleneck) {
-	for _, w := range m.members {
-		for stage, x := range w.observed.work {
-			if !w.assigned || x.peak < saturated*w.observed.reports {
-				continue
-			}
-			kind, rows := scaling.HotKey, m.rowsOfHottestKey(w, stage, hot)
-			if stage == 0 {
-				kind, rows = scaling.SingleSplit, m.rowsOfBusiestSplit(w)
-			}
-			if x.rows == 0 || min(1, rows/x.rows)*x.busy < dominant*x.peak {
-				return scaling.NoBottleneck
-			}
-			found = max(found, kind)
-		}
-	}
-	return found
-}
-
-// rowsOfHottestKey returns how many of a worker's recent rows in a stage have its hottest key.
-func (m *Machine) rowsOfHottestKey(w *member, stage uint32, hot []HotKey) (rows float64) {
-	i := slices.IndexFunc(hot, func(k HotKey) bool { return k.Stage == stage && k.Group == w.group })
-	for _, x := range m.members {
-		if i >= 0 && x.assigned {
-			rows += hot[i].Share * x.observed.work[stage].rows
-		}
-	}
-	return rows
-}
-
-// rowsOfBusiestSplit returns how many of a worker's recent rows come from its busiest split. It
-// returns 0 if files wait for their turn, because other workers could read them.
-func (m *Machine) rowsOfBusiestSplit(w *member) (most float64) {
-	rows := map[splitKey]float64{}
-	files := 0
-	for src, s := range checkpoint.SplitsOf(m.manifest, w.group) {
-		k := splitKey{src.Name, s.Id}
-		read := w.observed.splitRows[k]
-		if src.Sequential || src.ChangeLog != "" { // one worker reads all of its splits
-			k.id = ""
-		} else if s.Bounded && !s.Ended {
-			files++
-		}
-		rows[k] += read
-		most = max(most, rows[k])
-	}
-	for _, l := range w.observed.load.Lanes {
-		if l.Stage == 0 {
-			files--
-		}
-	}
-	if files > 0 {
-		return 0
-	}
-	return most
 }

@@ -8,7 +8,6 @@ import (
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/internal/coord/scaling"
 )
 
 // Status is a read-only view of the coordinator, for display. It costs no request to the bucket,
@@ -30,7 +29,7 @@ type Status struct {
 	OutageFor   time.Duration
 	Unlisted    []ListingOutage
 	HotKeys     []HotKey
-	Bottleneck  scaling.Bottleneck
+	Input       Input
 	// Uncommitted is set if Manifest may lack rows that have been read. Checkpoints from the number
 	// NextCheckpoint on will have them.
 	Uncommitted    bool
@@ -41,6 +40,18 @@ type Status struct {
 // Congested reports whether a slow sink has paused any source. More workers would not help then.
 func (s Status) Congested() bool {
 	return slices.ContainsFunc(s.Backlogs, func(b checkpoint.Backlog) bool { return b.Congested })
+}
+
+// SourceFails reports whether some source cannot be read or listed, so that its input is unknown.
+func (s Status) SourceFails() bool {
+	for _, w := range s.Workers {
+		for _, o := range w.Load.GetOutages() {
+			if w.Has && checkpoint.SourceOf(s.Manifest, o.Name) != nil {
+				return true
+			}
+		}
+	}
+	return len(s.Unlisted) > 0
 }
 
 // RetainedLogs returns the logs that other systems keep for the job's sources.
@@ -75,10 +86,10 @@ type WorkerStatus struct {
 
 // Status returns the state of the machine.
 func (m *Machine) Status(now time.Time) Status {
-	s := Status{Manifest: m.manifest, Splits: m.splits(now), HotKeys: m.hotKeys()}
+	s := Status{Manifest: m.manifest, Splits: m.splits(m.manifest, now), HotKeys: m.hotKeys()}
 	s.Backlogs = m.backlogs(now)
 	s.Unlisted = m.listingOutages(now)
-	s.Bottleneck = m.bottleneck(s.HotKeys)
+	s.Input = m.traffic.input(m.manifest, s.Splits)
 	s.Uncommitted = m.open != nil || m.commit != nil || m.hasChanges()
 	s.NextCheckpoint, s.Interval = m.next, m.interval()
 	awaited := m.awaited()
@@ -100,6 +111,8 @@ func (m *Machine) Status(now time.Time) Status {
 		s.Reassign, s.ReassignFor = "a change of workers", now.Sub(d.at)
 		if m.rescale != 0 {
 			s.Reassign = fmt.Sprintf("a change to %d partitions", m.rescale)
+		} else if d.forLoad {
+			s.Reassign = "a move of splits"
 		}
 	}
 	if m.commit != nil {

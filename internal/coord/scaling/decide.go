@@ -8,7 +8,8 @@
 //
 // To avoid flapping, the result at most doubles each minute, and falls only to the maximum of a
 // ten-minute stabilization window (see Limits.Settle). It is frozen during a rebalance and while
-// measurements are missing. It does not rise while the job has a Bottleneck.
+// measurements are missing. Workers that have not raised the job's rate are taken back; see
+// gainCheck.
 //
 // Decide is a pure function, and Tracker feeds it. An external autoscaler acts on the result.
 package scaling
@@ -43,15 +44,12 @@ func (l Limits) settle() time.Duration  { return cmp.Or(l.Settle, defaultSettle)
 func (l Limits) catchUp() time.Duration { return l.settle() / 2 }
 func (l Limits) upEvery() time.Duration { return l.settle() / 10 }
 
-// Bottleneck is a limit of a job's throughput that more workers would not lift.
-type Bottleneck int
+// trial returns how long new workers may take to fill their caches and show a gain.
+func (l Limits) trial() time.Duration { return max(2*leastWindow, l.settle()/5) }
 
-// The kinds of bottlenecks.
-const (
-	NoBottleneck Bottleneck = iota
-	SingleSplit             // reading one split saturates a lane
-	HotKey                  // processing one key saturates a lane
-)
+func (l Limits) bound(workers int) int {
+	return max(1, l.Min, min(workers, cmp.Or(l.Max, math.MaxInt)))
+}
 
 // Facts are the measurements at one time.
 type Facts struct {
@@ -60,11 +58,13 @@ type Facts struct {
 	Lag        float64       // rows that have arrived and are not read yet
 	PerWorker  float64       // rows per second of a fully busy worker; 0: unknown
 	Restart    time.Duration // time for which a change of workers stops the job
-	Partitions int           // number of partitions; 0: unknown
+	Partitions int           // number of partitions or open splits
 	Workers    int           // number of running workers
 	Moving     bool          // partitions are being reassigned
 	Stale      bool          // some measurements are missing or too old
-	Bottleneck Bottleneck
+	Partial    bool          // a source is unreachable, so Arrival and Lag may be too low
+	Idle       bool          // the workers have too little to do for PerWorker to be measured
+	Behind     bool          // the job reads as fast as it can
 }
 
 // Reason explains a decision.
@@ -72,23 +72,25 @@ type Reason int
 
 // The reasons for a decision.
 const (
-	Steady       Reason = iota // the number is right
-	Up                         // increased
-	UpLimited                  // increased by less than wanted, because of the limit for one step
-	UpWaits                    // not increased yet: less than a minute since the last increase
-	Down                       // decreased
-	DownWaits                  // not decreased yet: more were wanted within the last ten minutes
-	Moving                     // partitions are being reassigned
-	Stale                      // measurements are missing or too old
-	Unknown                    // the rate of one worker has not been measured yet
-	SplitLimited               // not increased: a single split is the limit
-	KeyLimited                 // not increased: a hot key is the limit
+	Steady           Reason = iota // the number is right
+	Up                             // increased
+	UpLimited                      // increased by less than wanted, because of the limit for one step
+	UpWaits                        // not increased yet: less than a minute since the last increase
+	Down                           // decreased
+	DownWaits                      // not decreased yet: more were wanted within the last ten minutes
+	Moving                         // partitions are being reassigned
+	Stale                          // measurements are missing or too old
+	Unknown                        // the rate of one worker has not been measured yet
+	SplitLimited                   // more would not help: a single split is the limit
+	KeyLimited                     // more would not help: a hot key is the limit
+	NoGain                         // more would not help: something that the workers share is the limit
+	PartitionLimited               // more would not help: each worker has only one split or partition
 )
 
 // String returns the reason as it appears in /v1/scaling.
 func (r Reason) String() string {
 	return [...]string{"steady", "up", "up-limited", "up-waits", "down", "down-waits", "moving", "stale",
-		"unknown-rate", "single-split", "hot-key"}[r]
+		"unknown-rate", "single-split", "hot-key", "no-gain", "few-partitions"}[r]
 }
 
 // Frozen reports whether the number was left unchanged for lack of measurements.
@@ -108,14 +110,13 @@ type Past struct {
 	Raised  time.Time // time of the last increase
 	Highest int       // highest number wanted in the last ten minutes
 	Full    bool      // Highest covers the full ten minutes
+	Ceiling Ceiling
 }
 
 // Decide returns the number of workers for the given measurements.
 func Decide(l Limits, f Facts, p Past) Decision {
-	lo := max(1, l.Min)
-	hi := max(lo, cmp.Or(l.Max, math.MaxInt))
-	bound := func(n int) int { return min(max(n, lo), hi) }
-	now := bound(cmp.Or(p.Workers, f.Workers))
+	now := l.bound(cmp.Or(p.Workers, f.Workers))
+	ceiling := l.bound(cmp.Or(p.Ceiling.Workers, math.MaxInt))
 	d := Decision{Workers: now, Wanted: now}
 	switch {
 	case f.Stale:
@@ -124,20 +125,25 @@ func Decide(l Limits, f Facts, p Past) Decision {
 	case f.Moving:
 		d.Reason = Moving
 		return d
-	case f.PerWorker <= 0 || f.Partitions <= 0:
+	case f.PerWorker <= 0 && !f.Idle:
+		if p.Ceiling.Limit != Steady && now >= ceiling {
+			return Decision{Workers: ceiling, Wanted: ceiling, Reason: p.Ceiling.Limit}
+		}
 		d.Reason = Unknown
 		return d
 	}
 	d.Required = required(l, f)
-	d.Wanted = bound(Snap(d.Required, f.Partitions))
-	if f.Bottleneck != NoBottleneck && (d.Wanted > now || d.Required > float64(now)) {
-		d.Wanted, d.Reason = now, SplitLimited
-		if f.Bottleneck == HotKey {
-			d.Reason = KeyLimited
-		}
+	d.Wanted = l.bound(Snap(d.Required, max(1, f.Partitions)))
+	switch {
+	case f.Partial && d.Wanted < now:
+		return Decision{Workers: now, Wanted: now, Reason: Stale}
+	case p.Ceiling.Limit != Steady && d.Wanted >= ceiling:
+		return Decision{Workers: ceiling, Wanted: ceiling, Required: d.Required, Reason: p.Ceiling.Limit}
+	case f.Behind && d.Wanted == now && now >= f.Partitions && d.Required > float64(now):
+		d.Reason = PartitionLimited
 		return d
 	}
-	return p.step(l, d, now, max(lo, upMost*max(1, f.Workers)), f.At)
+	return p.step(l, d, now, min(ceiling, l.bound(upMost*max(1, f.Workers))), f.At)
 }
 
 // step moves the worker count from now toward d.Wanted, within the rate limits and up to most.
@@ -146,7 +152,7 @@ func (p Past) step(l Limits, d Decision, now, most int, at time.Time) Decision {
 	case d.Wanted > now:
 		switch {
 		case most <= now:
-			d.Reason = UpLimited // the workers of the last increase have not started yet
+			d.Reason = UpLimited // the workers of the last increase have not started, or not shown a gain yet
 		case !p.Raised.IsZero() && at.Sub(p.Raised) < l.upEvery():
 			d.Reason = UpWaits
 		case d.Wanted > most:
@@ -167,6 +173,9 @@ func (p Past) step(l Limits, d Decision, now, most int, at time.Time) Decision {
 }
 
 func required(l Limits, f Facts) float64 {
+	if f.PerWorker <= 0 {
+		return 0
+	}
 	catchUp := l.catchUp().Seconds()
 	return (f.Arrival/target + f.Lag/catchUp + f.Arrival*f.Restart.Seconds()/catchUp) / f.PerWorker
 }

@@ -69,6 +69,8 @@ func TestDecide(t *testing.T) {
 			facts: with(func(f *Facts) { f.Arrival = 30_000 }), past: calm, want: Decision{5, 5, 40, Up}},
 		"maximum below the running workers": {limits: Limits{Max: 2}, facts: usual, past: Past{Workers: 4},
 			want: Decision{2, 2, 4, Steady}},
+		"too few partitions": {facts: with(func(f *Facts) { f.Arrival, f.Partitions, f.Behind = 30_000, 4, true }),
+			past: calm, want: Decision{4, 4, 40, PartitionLimited}},
 		"one worker for each partition": {facts: with(func(f *Facts) { f.Arrival, f.Partitions = 30_000, 6 }),
 			past: calm, want: Decision{6, 6, 40, Up}},
 	}
@@ -98,6 +100,7 @@ func TestSnap(t *testing.T) {
 		{16.5, 48, 24},
 		{24.5, 48, 48}, {100, 48, 48},
 		{2, 47, 3}, // 47 is prime: only 1 and 47 workers have equal shares
+		{2.5, 1024, 3}, {5.5, 1024, 6}, {10.5, 1024, 11}, {44.5, 1024, 45},
 		{5, 7, 7}, {1.5, 1, 1}, {math.Inf(1), 8, 8}, {math.NaN(), 8, 1},
 	}
 	for _, c := range tests {

@@ -2,6 +2,7 @@ package scaling
 
 import (
 	"cmp"
+	"slices"
 	"time"
 )
 
@@ -13,19 +14,29 @@ const (
 	firstRestart = 10 * time.Second // assumed rescale downtime until one is measured
 	// leastBusy is the total utilization below which the processing rate is too noisy to use.
 	leastBusy = 0.05
+	// A job is behind if its busiest lane is saturated, or if its lag always exceeds the rows that it
+	// reads in behindSeconds.
+	saturated     = 0.9
+	behindSeconds = 5
 )
 
 // Sample holds the counts at one time.
 type Sample struct {
 	At         time.Time
 	Rows       int64   // rows read since the run started
+	Committed  int64   // how many of them the last checkpoint contains
+	Queued     bool    // a barrier has been waiting behind queued rows for seconds
 	Lag        int64   // rows that have arrived and are not read yet, as far as known
+	Basis      int     // Lag is comparable only between samples with the same value
 	Busy       float64 // sum of the workers' utilizations, each from 0 to 1
+	Work       float64 // sum of the utilizations of all lanes
+	Peak       float64 // utilization of the busiest lane
+	Suspect    Reason  // the likely limit of that lane: SplitLimited, KeyLimited or NoGain
 	Partitions int
 	Workers    int
 	Moving     bool
 	Stale      bool
-	Bottleneck Bottleneck
+	Partial    bool // as in Facts
 }
 
 // Status is a decision with the measurements behind it.
@@ -44,6 +55,10 @@ type Tracker struct {
 	moves   time.Time     // time since which partitions are being reassigned; zero: they are not
 	workers int           // number of the last decision; 0: none
 	raised  time.Time     // time of the last increase
+	falls   time.Time     // since when a fall has been deferred; zero: none is
+	since   time.Time     // of the last change of workers
+	commits []Sample      // the first sample after each recent commit of these workers
+	gain    gainCheck
 }
 
 // minute holds the highest number wanted in one minute.
@@ -58,6 +73,7 @@ func NewTracker(l Limits) *Tracker { return &Tracker{limits: l} }
 // Observe adds a sample and returns the decision for it. Samples must be in order of time.
 func (t *Tracker) Observe(s Sample) Status {
 	t.noteMove(s)
+	t.noteCommit(s)
 	f := Facts{
 		At:         s.At,
 		Lag:        float64(s.Lag),
@@ -66,14 +82,28 @@ func (t *Tracker) Observe(s Sample) Status {
 		Workers:    s.Workers,
 		Moving:     s.Moving,
 		Stale:      s.Stale,
+		Partial:    s.Partial,
+		PerWorker:  t.rate,
 	}
-	var enough bool
-	f.Arrival, f.PerWorker, enough = t.measure(s)
-	f.Stale = f.Stale || (!s.Moving && !enough)
-	f.Bottleneck = t.bottleneck()
-	p := Past{Workers: t.workers, Raised: t.raised}
+	if t.add(s) {
+		r := t.measure()
+		if r.read > 0 && r.busy >= leastBusy {
+			t.rate = r.read / r.busy
+		}
+		f.Arrival = r.arrival
+		f.PerWorker = t.rate
+		f.Behind = r.isBehind
+		f.Idle = t.rate == 0 && !r.isBehind && !r.isQueued
+		if r.isUnknown() {
+			f.PerWorker = 0
+		}
+		t.gain.observe(t.limits, f, r)
+	} else if !s.Moving {
+		f.Stale = true
+	}
+	p := Past{Workers: t.workers, Raised: t.raised, Ceiling: t.gain.ceiling()}
 	p.Highest, p.Full = t.highest(s.At)
-	d := Decide(t.limits, f, p)
+	d := t.deferPartialFall(Decide(t.limits, f, p), s.At)
 	// Without a real decision to remember, the next sample starts from the running workers again.
 	if t.workers == 0 && d.Reason.Frozen() {
 		return Status{d, f}
@@ -88,6 +118,23 @@ func (t *Tracker) Observe(s Sample) Status {
 	return Status{d, f}
 }
 
+// deferPartialFall delays a decrease that stops short of the wanted number. The moving average turns a
+// sudden drop of the load into a slope, and following that slope would take a restart for each worker.
+func (t *Tracker) deferPartialFall(d Decision, now time.Time) Decision {
+	if d.Reason.Frozen() {
+		return d
+	}
+	if t.falls.IsZero() {
+		t.falls = now
+	}
+	if d.Reason == Down && d.Workers > d.Wanted && now.Sub(t.falls) < rateWindow {
+		d.Workers, d.Reason = t.workers, DownWaits
+	} else {
+		t.falls = time.Time{}
+	}
+	return d
+}
+
 // noteMove measures how long a change of workers takes.
 func (t *Tracker) noteMove(s Sample) {
 	switch {
@@ -98,49 +145,98 @@ func (t *Tracker) noteMove(s Sample) {
 	}
 }
 
-// measure returns the arrival rate (rows read plus lag growth) and the per-worker rate over a
-// sliding window. enough is false if the window is too short. A rebalance or a gap resets the
-// window, but keeps the last per-worker rate.
-func (t *Tracker) measure(s Sample) (arrival, perWorker float64, enough bool) {
-	if s.Moving || s.Stale {
-		t.samples = t.samples[:0]
-		return 0, t.rate, false
+// noteCommit records the times at which all committed rows had just been processed.
+func (t *Tracker) noteCommit(s Sample) {
+	n := len(t.commits)
+	switch {
+	case s.Moving: // The move ends with a commit of rows that the previous workers have processed.
+		t.commits = nil
+	case n == 0 || s.Workers != t.commits[0].Workers:
+		t.commits = []Sample{s}
+		t.since = s.At
+	case s.Committed != t.commits[n-1].Committed || s.Committed == s.Rows:
+		t.commits = slide(t.commits, s)
 	}
-	if n := len(t.samples); n > 0 && s.At.Sub(t.samples[n-1].At) > StaleAfter {
-		t.samples = t.samples[:0]
-	}
-	t.samples = append(t.samples, s)
-	for len(t.samples) > 2 && s.At.Sub(t.samples[1].At) >= rateWindow {
-		t.samples = t.samples[1:]
-	}
-	first := t.samples[0]
-	d := s.At.Sub(first.At).Seconds()
-	if d < leastWindow.Seconds() {
-		return 0, t.rate, false
-	}
-	read, busy := float64(s.Rows-first.Rows)/d, 0.0
-	for i, x := range t.samples[1:] {
-		busy += x.Busy * x.At.Sub(t.samples[i].At).Seconds() / d
-	}
-	if read > 0 && busy >= leastBusy {
-		t.rate = read / busy
-	}
-	return max(0, read+float64(s.Lag-first.Lag)/d), t.rate, true
 }
 
-// bottleneck returns the latest bottleneck if at least half of the window's samples have one.
-// Otherwise a single sample without it would raise the number of workers.
-func (t *Tracker) bottleneck() (last Bottleneck) {
-	n := 0
-	for _, s := range t.samples {
-		if s.Bottleneck != NoBottleneck {
-			n, last = n+1, s.Bottleneck
+// committedRate returns the rows per second between the recent commits, or 0 if they are too close.
+func (t *Tracker) committedRate() float64 {
+	first, last := t.commits[0], t.commits[len(t.commits)-1]
+	if d := last.At.Sub(first.At); d >= leastWindow {
+		return float64(last.Committed-first.Committed) / d.Seconds()
+	}
+	return 0
+}
+
+// slide appends a sample, and drops the old samples that are not needed to span rateWindow.
+func slide(window []Sample, s Sample) []Sample {
+	window = append(window, s)
+	for len(window) > 2 && s.At.Sub(window[1].At) >= rateWindow {
+		window = window[1:]
+	}
+	return window
+}
+
+// add puts a sample into the sliding window, and reports whether the window is long enough to measure.
+// The window starts over whenever a sample cannot be compared with the previous one.
+func (t *Tracker) add(s Sample) bool {
+	if s.Moving || s.Stale {
+		t.samples = t.samples[:0]
+		return false
+	}
+	if n := len(t.samples); n > 0 {
+		last := t.samples[n-1]
+		if s.At.Sub(last.At) > StaleAfter || s.Workers != last.Workers || s.Basis != last.Basis {
+			t.samples = t.samples[:0]
 		}
 	}
-	if 2*n < len(t.samples) {
-		return NoBottleneck
+	t.samples = slide(t.samples, s)
+	return s.At.Sub(t.samples[0].At) >= leastWindow
+}
+
+// rates holds the averages of the window.
+type rates struct {
+	workers       int
+	age           time.Duration // for which these workers have been measured
+	read, arrival float64       // rows per second
+	busy, work    float64       // as in Sample
+	isBehind      bool
+	isQueued      bool
+	suspect       Reason // of most samples
+}
+
+// isUnknown reports whether the job works at an unknown rate, on a backfill or on queued rows.
+func (r rates) isUnknown() bool { return r.read <= 0 && (r.isBehind || r.isQueued) }
+
+func (t *Tracker) measure() rates {
+	first, last := t.samples[0], t.samples[len(t.samples)-1]
+	seconds := last.At.Sub(first.At).Seconds()
+	r := rates{workers: last.Workers, age: last.At.Sub(t.since), suspect: NoGain}
+	r.read = float64(last.Rows-first.Rows) / seconds
+	r.arrival = max(0, r.read+float64(last.Lag-first.Lag)/seconds)
+	r.isQueued = slices.ContainsFunc(t.samples, func(s Sample) bool { return s.Queued })
+	if r.isQueued {
+		// A shuffle can hold minutes of a slow lane's work, so rows that are read may be far from done.
+		r.read = t.committedRate()
 	}
-	return last
+	peak := 0.0
+	leastLag := first.Lag
+	suspects := map[Reason]float64{}
+	for i, s := range t.samples[1:] {
+		share := s.At.Sub(t.samples[i].At).Seconds() / seconds
+		r.busy += share * s.Busy
+		r.work += share * s.Work
+		peak += share * s.Peak
+		suspects[s.Suspect] += share
+		leastLag = min(leastLag, s.Lag)
+	}
+	r.isBehind = peak >= saturated || (r.read > 0 && float64(leastLag) > behindSeconds*r.read)
+	for _, reason := range []Reason{SplitLimited, KeyLimited} {
+		if peak >= target && suspects[reason] > 0.5 {
+			r.suspect = reason
+		}
+	}
+	return r
 }
 
 // highest returns the maximum over the stabilization window, and whether the window is full.

@@ -15,7 +15,11 @@ import (
 	"github.com/sabot-stream/sabot/internal/coord/scaling"
 )
 
-const sampleInterval = time.Second
+const (
+	sampleInterval = time.Second
+	// slowBarrier is the alignment time from which queued rows distort the rate of reading.
+	slowBarrier = 3 * time.Second
+)
 
 // Advisor samples the job's load on the leader and serves the recommended worker count at
 // /v1/scaling. It starts no workers itself.
@@ -53,12 +57,15 @@ func (a *Advisor) Run(ctx context.Context, d *coord.Driver) {
 // capacity, and more workers would not help.
 func SampleOf(st coord.Status, now time.Time) (scaling.Sample, time.Duration) {
 	s := scaling.Sample{
-		At:      now,
-		Workers: len(st.Workers),
-		Moving:  st.Moving,
-		Stale:   len(st.Workers) == 0 || st.BucketFails() || st.Congested(),
-
-		Bottleneck: st.Bottleneck,
+		At:        now,
+		Workers:   len(st.Workers),
+		Moving:    st.Moving,
+		Stale:     len(st.Workers) == 0 || st.BucketFails() || st.Congested(),
+		Partial:   st.SourceFails(),
+		Rows:      st.Input.Rows,
+		Committed: checkpoint.RowsRead(st.Manifest),
+		Lag:       st.Input.Lag,
+		Basis:     st.Input.Basis,
 	}
 	if st.Moving { // a missing worker may return, so count every worker with an assignment
 		s.Workers = max(s.Workers, len(st.Manifest.Groups))
@@ -68,15 +75,20 @@ func SampleOf(st coord.Status, now time.Time) (scaling.Sample, time.Duration) {
 			continue
 		}
 		s.Stale = s.Stale || w.Load == nil || w.LoadAge > scaling.StaleAfter
+		s.Queued = s.Queued || (w.OpenFor > slowBarrier && w.Load.GetSnapshotPhase() == "align")
 		busiest := 0.0 // the busiest lane limits its worker
 		for _, l := range w.Load.GetLanes() {
 			busiest = max(busiest, l.Busy)
+			s.Work += l.Busy
+			if l.Busy > s.Peak {
+				s.Peak = l.Busy
+				s.Suspect = suspect(st, w.Group, l.Stage)
+			}
 		}
 		s.Busy += busiest
 	}
 	// Parallelism is capped by the number of open splits or of partitions, whichever is higher.
 	for _, x := range st.Splits {
-		s.Rows += x.Rows
 		if !x.Ended {
 			s.Partitions++
 		}
@@ -86,10 +98,22 @@ func SampleOf(st coord.Status, now time.Time) (scaling.Sample, time.Duration) {
 	}
 	lag := time.Duration(-1)
 	for _, l := range coord.LagOf(st.Splits) {
-		s.Lag += max(0, l.Rows)
 		lag = max(lag, l.Since)
 	}
 	return s, lag
+}
+
+// suspect names the likely cause if more workers do not relieve a group's lane in a stage.
+func suspect(st coord.Status, group, stage uint32) scaling.Reason {
+	if stage == 0 {
+		return scaling.SplitLimited
+	}
+	for _, k := range st.HotKeys {
+		if k.Stage == stage && k.Group == group {
+			return scaling.KeyLimited
+		}
+	}
+	return scaling.NoGain
 }
 
 // Decision is the response of /v1/scaling. Rates are in rows per second.

@@ -33,7 +33,8 @@ func TestSampleOf(t *testing.T) {
 	two := func() []coord.WorkerStatus {
 		return []coord.WorkerStatus{{Has: true, Load: lanes(0.1, 0.9)}, {Has: true, Load: lanes(0.5)}}
 	}
-	base := scaling.Sample{At: now, Rows: 60, Lag: 11, Busy: 1.4, Partitions: 8, Workers: 2}
+	base := scaling.Sample{At: now, Rows: 60, Lag: 11, Busy: 1.4, Partitions: 8, Workers: 2,
+		Work: 1.5, Peak: 0.9, Suspect: scaling.SplitLimited}
 	with := func(f func(*scaling.Sample)) scaling.Sample {
 		s := base
 		f(&s)
@@ -56,7 +57,7 @@ func TestSampleOf(t *testing.T) {
 		},
 		"no load report yet": {
 			func(s *coord.Status) { s.Workers[1].Load = nil },
-			with(func(s *scaling.Sample) { s.Stale, s.Busy = true, 0.9 }),
+			with(func(s *scaling.Sample) { s.Stale, s.Busy, s.Work = true, 0.9, 1 }),
 		},
 		"a worker without a share": {
 			func(s *coord.Status) { s.Workers, s.Moving = append(s.Workers, coord.WorkerStatus{}), true },
@@ -64,21 +65,26 @@ func TestSampleOf(t *testing.T) {
 		},
 		"no worker has reconnected": {
 			func(s *coord.Status) { s.Workers, s.Moving = nil, true },
-			with(func(s *scaling.Sample) { s.Busy, s.Stale, s.Moving = 0, true, true }),
+			scaling.Sample{At: now, Rows: 60, Lag: 11, Partitions: 8, Workers: 2, Stale: true, Moving: true},
 		},
 		"no keyed stage": {
 			func(s *coord.Status) { s.Manifest.Stages = nil },
 			with(func(s *scaling.Sample) { s.Partitions = 2 }),
 		},
-		"an unknown lag": {
-			func(s *coord.Status) { s.Splits[0].LagRows, s.Splits[1].LagRows = -1, -1 },
-			with(func(s *scaling.Sample) { s.Lag = 0 }),
+		"an unreachable source": {
+			func(s *coord.Status) { s.Workers[1].Load.Outages = []*pb.Outage{{Name: "s"}} },
+			with(func(s *scaling.Sample) { s.Partial = true }),
+		},
+		"a hot key in the busiest lane": {
+			func(s *coord.Status) { s.Workers[0].Load.Lanes[1].Stage, s.HotKeys = 1, []coord.HotKey{{Stage: 1}} },
+			with(func(s *scaling.Sample) { s.Suspect = scaling.KeyLimited }),
 		},
 	} {
 		st := coord.Status{
 			Manifest: proto.Clone(manifest).(*pb.Manifest),
 			Workers:  two(),
 			Splits:   slices.Clone(splits),
+			Input:    coord.Input{Rows: 60, Lag: 11},
 		}
 		c.change(&st)
 		if got, lag := SampleOf(st, now); got != c.want || lag != 3*time.Second {

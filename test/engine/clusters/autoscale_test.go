@@ -111,12 +111,12 @@ func slowCluster(t *testing.T, perSecond int64) *runtest.Cluster {
 }
 
 // autoscaler starts the autoscaler of a coordinator, as its role does if --http is given.
-func autoscaler(c *runtest.Cluster, p *runtest.Process) (a *autoscale.Advisor, end func()) {
+func autoscaler(c *runtest.Cluster, p *runtest.Process, l scaling.Limits) (a *autoscale.Advisor, end func()) {
 	for p.Driver.Load() == nil {
 		time.Sleep(time.Millisecond)
 	}
 	ctx, cancel := context.WithCancel(c.Ctx)
-	a = autoscale.NewAdvisor(scaling.Limits{}, clock.Real())
+	a = autoscale.NewAdvisor(l, clock.Real())
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
@@ -147,7 +147,7 @@ func TestScalingFollowsTheLag(t *testing.T) {
 		c := slowCluster(t, 4800)
 		p := c.Coordinator()
 		c.Worker("one")
-		a, end := autoscaler(c, p)
+		a, end := autoscaler(c, p, scaling.Limits{})
 		time.Sleep(12 * time.Second)
 		before := scalingDecision(t, a)
 		if before.Workers != 1 || before.Reason != "stale" || before.Present != 1 || before.LagRows < 10_000 {
@@ -198,7 +198,7 @@ func TestScalingHoldsAfterATakeover(t *testing.T) {
 			w.Kill()
 		}
 		p = c.Coordinator()
-		a, end := autoscaler(c, p)
+		a, end := autoscaler(c, p, scaling.Limits{})
 		defer end()
 		for range 5 {
 			time.Sleep(2 * time.Second)
