@@ -35,6 +35,10 @@ func TestMain(m *testing.M) {
 		run.Main(countWindowsJob)
 		return
 	}
+	if filepath.Base(os.Args[0]) == closedLoop {
+		run.Main(closedLoopJob)
+		return
+	}
 	var err error
 	bin, err = programtest.Build("cmd/sabot", "cmd/worker", "cmd/coordinator", "examples/flights", "examples/routes",
 		"internal/testutil/clicks")

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net/http"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -42,21 +41,9 @@ func TestWorkersFollowBursts(t *testing.T) {
 	web := freeport.Must(t)
 	copyRows(t, slice, filepath.Join(in, "0000.parquet"), 0, 1000)
 	c.coordinator(0, "--http", web, "--scale-down", "20s")
-	scaler := exec.Command(filepath.Join(bin, "sabot"), "autoscale", "--scaling", "http://"+web, "--max", fmt.Sprint(most),
-		"--every", "500ms", "--", filepath.Join(bin, "flights"), "worker", "--coordinator", c.addrs[0], "--rate", fmt.Sprint(rate),
-		"--input", j.input, "--watch", "200ms", "--output", j.output(), "--bucket", j.bucket())
-	log, err := os.Create(filepath.Join(j.dir, "autoscale.log"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer log.Close()
-	scaler.Stdout, scaler.Stderr = log, log
-	if err := scaler.Start(); err != nil {
-		t.Fatal(err)
-	}
-	c.procs["autoscale"] = scaler
+	c.autoscale(web, most, "--rate", fmt.Sprint(rate))
 
-	s := sampler{t: t, url: "http://" + web + "/v1/scaling", pid: scaler.Process.Pid}
+	s := sampler{t: t, url: "http://" + web + "/v1/scaling", pid: c.procs["autoscale"].Process.Pid}
 	s.until("the first rows are read", func() bool { return s.lag == 0 && s.workers == 1 })
 	began := time.Now()
 	s.seconds, s.lags = 0, nil

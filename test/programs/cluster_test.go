@@ -62,12 +62,36 @@ func newCluster(j *job, url string, params ...string) *cluster {
 // start starts a process with a role and a name. Its output goes to <name>.log.
 func (c *cluster) start(name, role string, flags ...string) {
 	c.t.Helper()
+	c.launch(name, c.example, c.args(role, flags)...)
+}
+
+// autoscale starts sabot autoscale, which starts the workers that the coordinator at web asks for.
+func (c *cluster) autoscale(web string, most int, workerFlags ...string) {
+	c.t.Helper()
+	own := []string{"autoscale", "--scaling", "http://" + web, "--max", fmt.Sprint(most), "--every", "500ms",
+		"--", filepath.Join(bin, c.example)}
+	worker := c.args("worker", append(workerFlags, "--coordinator", c.addrs[0]))
+	c.launch("autoscale", "sabot", append(own, worker...)...)
+	c.t.Cleanup(func() {
+		if c.procs["autoscale"] != nil { // If it were killed, its workers would remain.
+			c.signal("autoscale", syscall.SIGTERM)
+			c.exited("autoscale")
+		}
+	})
+}
+
+func (c *cluster) args(role string, flags []string) []string {
 	args := slices.Concat([]string{role, "--output", c.output(), "--bucket", c.url, "--log-level", "info"},
 		c.params, flags)
 	if c.input != "" {
 		args = append(args, "--input", c.input)
 	}
-	cmd := exec.Command(filepath.Join(bin, c.example), args...)
+	return args
+}
+
+func (c *cluster) launch(name, program string, args ...string) {
+	c.t.Helper()
+	cmd := exec.Command(filepath.Join(bin, program), args...)
 	cmd.Dir = c.dir
 	cmd.Env = append(os.Environ(), miniotest.Env()...)
 	log, err := os.OpenFile(filepath.Join(c.dir, name+".log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
