@@ -89,7 +89,7 @@ func objectSet(manifest *pb.Manifest) map[string]bool {
 // The limits of ConcurrentDeletes.
 const (
 	minDeletes  = 16
-	maxDeletes  = 256
+	maxDeletes  = 128 // as many connections as a bucket keeps open
 	deleteTrips = 8
 )
 

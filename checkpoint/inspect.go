@@ -172,7 +172,9 @@ func CompactedRows(manifest *pb.Manifest) map[string]int64 {
 					continue
 				}
 				oldest[r.Table] = append(oldest[r.Table], r)
-				if at := (segmentAddress{r.Object, r.Offset}); !counted[at] {
+				if r.Span > 0 { // A compaction may have replaced the rest of the segment.
+					byTable[r.Table] += int64(float64(r.Rows) * ShareOf(r))
+				} else if at := (segmentAddress{r.Object, r.Offset}); !counted[at] {
 					counted[at] = true
 					byTable[r.Table] += r.Rows
 				}

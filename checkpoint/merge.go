@@ -2,6 +2,7 @@ package checkpoint
 
 import (
 	"cmp"
+	"math"
 	"slices"
 
 	"github.com/sabot-stream/sabot/checkpoint/pb"
@@ -28,7 +29,8 @@ func SizeOf(o *pb.Output) (rows, bytes int64) {
 		rows, bytes = rows+s.Rows, bytes+s.Length
 	}
 	for _, r := range o.Result {
-		rows, bytes = rows+r.Rows, bytes+r.Length
+		rows += int64(math.Ceil(float64(r.Rows) * ShareOf(r)))
+		bytes += int64(math.Ceil(float64(r.Length) * ShareOf(r)))
 	}
 	return rows, bytes
 }

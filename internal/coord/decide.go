@@ -337,9 +337,10 @@ func (m *Machine) scheduleCompactions(small bool, now time.Time) {
 		if !w.assigned {
 			continue
 		}
-		for _, t := range policy.forLanes(w.lanes).tasks(m.manifest, use, w.group, m.next, m.tasksOf(w.group)) {
-			// A huge key cannot be divided, so its compaction needs more time.
-			timeout := m.set.CompactionTimeout * time.Duration(1+t.bytes/policy.MaxBytes)
+		running := m.tasksOf(w.group)
+		next := policy.forLanes(w.lanes).tasks(m.manifest, use, w.group, m.next, running)
+		timeout := m.set.CompactionTimeout * time.Duration(1+inputBytes(running, next)/policy.MaxBytes)
+		for _, t := range next {
 			m.tasks = append(m.tasks, task{
 				at: t.at, group: w.group, n: m.next, until: now.Add(timeout), bytes: t.bytes,
 				inputs: inputsOf(t.Compaction, t.Objects),

@@ -125,7 +125,8 @@ func TestCompactionsOfShortRuns(t *testing.T) {
 	r.wait(time.Second)
 	r.report(r.fit(1, 10))
 	r.want("assign gen=1", "snapshot 1 gen=1", "commit epoch=1 floor=2 gen=1", "committed epoch=1")
-	r.m.tasks = []task{{at: keySpace{table: "t"}, n: 1, until: r.now.Add(time.Minute)}, {at: keySpace{table: "u"}, n: 1, until: r.now.Add(time.Minute)}}
+	until := r.now.Add(time.Minute)
+	r.m.tasks = []task{{at: keySpace{table: "t"}, n: 1, until: until}, {at: keySpace{table: "u"}, n: 1, until: until}}
 	progress := func(compacted uint32) {
 		r.progress(&pb.Progress{Rows: 10, CaughtUp: 1, Pending: true, Compacted: compacted})
 	}

@@ -130,7 +130,7 @@ func (p Policy) taskBytes(state int64) int64 {
 }
 
 // budgets returns how many bytes the small and the large compactions of a group may read at a time.
-// No lane gets more than MaxBytes, or tasks would time out in the queue of a worker with much state.
+// No lane gets more than MaxBytes, which bounds the queue of a worker with much state.
 func (p Policy) budgets(jobState, groupState int64) (small, large int64) {
 	least := max(2*p.SmallBytes, p.negligibleBytes())
 	perLane := min(groupState/p.BudgetDivisor, p.MaxBytes)
@@ -269,6 +269,18 @@ type planned struct {
 	*pb.CompactionTask
 	at    keySpace
 	bytes int64
+}
+
+// inputBytes returns the total size of a group's compactions. They share the worker's bandwidth, so each
+// may take as long as all of them.
+func inputBytes(running []task, next []planned) (total int64) {
+	for _, t := range running {
+		total += t.bytes
+	}
+	for _, t := range next {
+		total += t.bytes
+	}
+	return total
 }
 
 // candidate is a possible compaction.

@@ -339,3 +339,19 @@ func TestAHugeKeyIsNotBisected(t *testing.T) {
 		t.Errorf("%d ranges, want 1", n)
 	}
 }
+
+// A table that is partly compacted must not seem to grow, or the job would warn of that.
+func TestCutSegmentsCountInPart(t *testing.T) {
+	const quarter = checkpoint.HashSpace / 4
+	manifest := sized(4<<20, 1<<20)
+	part := manifest.Stages[0].Partitions[0]
+	old, output := part.Refs[0], checkpoint.Narrow(part.Refs[1], quarter, 2*quarter)
+	old.Rows, old.Span = 400, 4*quarter
+	output.Rows, output.Span = 100, quarter
+	part.Refs = []*pb.Reference{checkpoint.Narrow(old, 0, quarter), output, checkpoint.Narrow(old, 2*quarter, 4*quarter)}
+	manifest.Tables = []*pb.Table{{Name: old.Table, Operator: "op"}}
+	inOutput, _ := checkpoint.SizeOf(&pb.Output{Result: part.Refs})
+	if compacted := checkpoint.CompactedRows(manifest)["op"]; compacted != 400 || inOutput != 400 {
+		t.Errorf("the table has %d compacted rows, and %d in an output; want 400", compacted, inOutput)
+	}
+}

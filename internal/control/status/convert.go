@@ -176,10 +176,10 @@ func convert(r *controlpb.StatusReply, lags map[string]float64) *Job {
 	return s
 }
 
-// bytesOf returns the total size of a partition's segments, including shared segments.
+// bytesOf estimates the size of a partition's state. Small shared segments count in full.
 func bytesOf(p *pb.Partition) (n int64) {
 	for _, r := range p.Refs {
-		n += r.Length
+		n += int64(float64(r.Length) * checkpoint.ShareOf(r))
 	}
 	return n
 }
