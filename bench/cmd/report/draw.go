@@ -35,6 +35,7 @@ func draw(root string) (map[string]string, error) {
 		"num":    report.Format,
 		"div":    func(a, b float64) float64 { return a / b },
 		"ratios": ratios,
+		"spaced": func(name string) string { return strings.ReplaceAll(name, "_", ", ") },
 	}).Parse(blocks)
 	if err != nil {
 		return nil, err

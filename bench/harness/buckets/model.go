@@ -33,7 +33,7 @@ func StartModel(dir string) (bucket string, stop func(), err error) {
 	path := filepath.Join(dir, "certificate.pem")
 	err = os.WriteFile(path,
 		pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw}), 0o644)
-	// Without SSL_CERT_DIR, each throttled worker would spend seconds on parsing the system's
+	// Without SSL_CERT_DIR, each worker would spend CPU time on parsing the system's
 	// certificates.
 	err = errors.Join(err, os.Setenv("SSL_CERT_FILE", path), os.Setenv("SSL_CERT_DIR", path), exportCredentials())
 	if err != nil {

@@ -35,13 +35,19 @@ type sqlUsage struct {
 	manifest     *pb.Manifest
 }
 
-func (b *Bench) scaledRows() int { return pick(b, 100_000, 8_000_000) }
+// scaledRows returns enough sales to keep each of 16 workers busy with a join for seconds.
+func (b *Bench) scaledRows(query string) int {
+	if query == "star" {
+		return pick(b, 400_000, 6_400_000)
+	}
+	return pick(b, 400_000, 16_000_000)
+}
 
 // lanes measures the CPU time per row of one worker with more and more lanes.
 func (b *Bench) lanes(ctx context.Context) error {
 	for _, query := range []string{"sum", "distinct", "join", "star"} {
 		for _, lanes := range []int{1, 8, 32} {
-			run := sqlRun{query: query, workers: 1, lanes: lanes, rows: b.scaledRows() / 2}
+			run := sqlRun{query: query, workers: 1, lanes: lanes, rows: b.scaledRows(query) / 4}
 			used, err := b.runSQL(ctx, run)
 			if err != nil {
 				return err
@@ -57,14 +63,14 @@ func (b *Bench) speedup(ctx context.Context) error {
 	for _, query := range []string{"join", "star"} {
 		var alone float64
 		for _, workers := range []int{1, 4, 16} {
-			used, err := b.runSQL(ctx, sqlRun{query: query, workers: workers, lanes: 1, rows: b.scaledRows()})
+			used, err := b.runSQL(ctx, sqlRun{query: query, workers: workers, lanes: 1, rows: b.scaledRows(query)})
 			if err != nil {
 				return err
 			}
 			if workers == 1 {
 				alone = used.cpu
 			}
-			name, millions := fmt.Sprintf("%s_%d_workers_", query, workers), float64(b.scaledRows())/1e6
+			name, millions := fmt.Sprintf("%s_%d_workers_", query, workers), float64(b.scaledRows(query))/1e6
 			b.figure(name+"cpu", "ns/row", 1e3*used.cpu/millions)
 			b.figure(name+"coordinator", "ns/row", 1e3*used.coordinator/millions)
 			b.figure(name+"busiest", "%", 100*used.busiest/used.cpu)
@@ -79,8 +85,8 @@ func (b *Bench) speedup(ctx context.Context) error {
 // bill compares the price of four workers' requests at a steady rate with the estimate of sabot cost,
 // and with the price beside idle views.
 func (b *Bench) bill(ctx context.Context) error {
-	const workers, rate = 4, 100_000
-	seconds := pick(b, 1, 30)
+	const workers, rate = 4, 50_000
+	seconds := pick(b, 1, 24)
 	for _, run := range []sqlRun{{query: "join"}, {query: "star"}, {query: "join", idleViews: 50}} {
 		run.workers, run.lanes, run.rows, run.rate = workers, 1, rate*seconds, rate
 		used, err := b.runSQL(ctx, run)
@@ -102,7 +108,10 @@ func (b *Bench) bill(ctx context.Context) error {
 // runSQL starts a cluster, waits until it has read the dimensions, and then lets the sales arrive.
 func (b *Bench) runSQL(ctx context.Context, run sqlRun) (used sqlUsage, err error) {
 	b.logf("%+v", run)
-	files, err := b.salesFiles(run.rows)
+	// The first files are not measured, because each worker then opens connections and grows its heap.
+	warmUp := run.rows / rowsPerFile / 4
+	sales := warmUp*rowsPerFile + run.rows
+	files, err := b.salesFiles(sales)
 	if err != nil {
 		return used, err
 	}
@@ -129,17 +138,22 @@ func (b *Bench) runSQL(ctx context.Context, run sqlRun) (used sqlUsage, err erro
 	if _, err := w.until(ctx, "the dimensions", isReady); err != nil {
 		return used, err
 	}
-	used, err = c.usageDuring(ctx, func() error {
+	process := func(files []string) error {
 		if err := deliver(ctx, files, filepath.Join(input, "sales"), run.rate); err != nil {
 			return err
 		}
-		return w.rows(ctx, loaded+int64(run.rows))
-	})
+		loaded += int64(len(files) * rowsPerFile)
+		return w.rows(ctx, loaded)
+	}
+	if err := process(files[:warmUp]); err != nil {
+		return used, err
+	}
+	used, err = c.usageDuring(ctx, func() error { return process(files[warmUp:]) })
 	if err != nil {
 		return used, err
 	}
 	used.manifest = w.last()
-	return used, w.checkSales(ctx, int64(run.rows))
+	return used, w.checkSales(ctx, int64(sales))
 }
 
 // deliver links files into a folder, at the given rows per second unless that is 0.
