@@ -44,9 +44,15 @@ func (l *Loads) Measure(now time.Time) *pb.Load {
 	load := &pb.Load{}
 	outages := map[string]*pb.Outage{} // by source: the longest one
 	maps.DeleteFunc(l.lags, func(s *activeSplit, _ *splitLag) bool { return s.status.Load().ended })
+	open := map[splitKey]bool{}
+	for src, s := range checkpoint.SplitsOf(l.set.manifest.Load(), l.set.group) {
+		if !s.Ended {
+			open[splitKey{src.Name, s.Id, s.Added}] = true
+		}
+	}
 	for _, src := range l.set.sources {
 		for _, s := range src.shownSplits() {
-			if x := l.split(s, now); x != nil {
+			if x := l.split(s, open[s.key()], now); x != nil {
 				load.Splits = append(load.Splits, x)
 			}
 			lag, _ := s.lag()
@@ -127,14 +133,18 @@ func (l *Loads) lane(of *lane, now time.Time) *pb.LaneLoad {
 	return x
 }
 
-// split returns the progress and lag of a split, or nil if it is not being read.
-func (l *Loads) split(s *activeSplit, now time.Time) *pb.SplitLoad {
+// split returns the progress and lag of a split, or nil if it is not being read. An ended split
+// is reported while it is open in the manifest, whose row count is out of date until then.
+func (l *Loads) split(s *activeSplit, isOpen bool, now time.Time) *pb.SplitLoad {
 	status := s.status.Load()
-	if status == nil || status.ended {
+	if status == nil || (status.ended && !isOpen) {
 		return nil
 	}
 	x := &pb.SplitLoad{Source: s.source, Id: string(s.id), Rows: status.rows, Idle: status.idle}
 	x.WatermarkUs, x.HasWatermark = checkpoint.StoredWatermark(status.watermark)
+	if status.ended {
+		return x
+	}
 	lag := connectors.Lag{Rows: -1, Bytes: -1, Behind: -1}
 	if measured, ok := s.lag(); ok {
 		lag = measured

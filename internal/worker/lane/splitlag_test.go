@@ -42,3 +42,15 @@ func TestLagFromShortSpans(t *testing.T) {
 		}
 	}
 }
+
+func TestEndedSplitIsReportedUntilCommitted(t *testing.T) {
+	s := &activeSplit{}
+	s.status.Store(&splitStatus{rows: 70, ended: true})
+	var l Loads
+	if x := l.split(s, true, time.Time{}); x.GetRows() != 70 || x.LagRows != 0 || x.LagBytes != 0 {
+		t.Errorf("before the commit: %v, want 70 rows and no lag", x)
+	}
+	if x := l.split(s, false, time.Time{}); x != nil {
+		t.Errorf("after the commit: %v, want no report", x)
+	}
+}
