@@ -1,17 +1,12 @@
 package scaling
 
-import (
-	"math"
-	"time"
-)
+import "time"
 
 const (
 	// minGain is the fraction of a proportional speedup that added workers must deliver.
 	minGain = 0.2
 	// noise is the relative difference up to which two rates count as equal.
 	noise = 0.1
-	// maxCut limits the harm if takeBack is wrong, because rows have become more expensive.
-	maxCut = 4
 	// maxBackoff limits how often the time between two attempts doubles.
 	maxBackoff = 2
 )
@@ -30,8 +25,7 @@ type Ceiling struct {
 // twice as many workers. A smaller step may gain nothing merely because splits are indivisible. If
 // the rate has not risen by then, the check takes the workers back, and tries again later.
 type gainCheck struct {
-	proven  rates   // of the fewest workers known to reach the current rate; zero: the job keeps up
-	fastest float64 // the highest rate of one worker so far
+	proven rates // of the fewest workers known to reach the current rate; zero: the job keeps up
 
 	held     Ceiling   // after a failed attempt; zero: none
 	until    time.Time // of the next attempt
@@ -46,15 +40,18 @@ func (g *gainCheck) ceiling() Ceiling {
 }
 
 // observe adds a measurement.
-func (g *gainCheck) observe(l Limits, f Facts, r rates) {
-	g.fastest = max(g.fastest, f.PerWorker)
+func (g *gainCheck) observe(l Limits, f Facts, p Past, r rates) {
 	if !f.At.Before(g.until) {
 		g.held = Ceiling{}
 	}
 	isHeld := g.held.Workers > 0
 	isWarm := r.age >= l.trial()
+	tried := r.workers
+	if f.At.Sub(p.Raised) >= l.trial() {
+		tried = max(tried, p.Workers) // No more will come: the autoscaler may have a maximum of its own.
+	}
 	isDue := !isHeld && isWarm && g.proven.workers > 0 && r.workers > g.proven.workers &&
-		r.workers >= l.bound(min(upMost*g.proven.workers, f.Partitions))
+		tried >= l.bound(min(upMost*g.proven.workers, f.Partitions))
 	switch {
 	case r.isUnknown():
 		if isDue && r.suspect == KeyLimited { // The hot key has held up one checkpoint for the whole trial.
@@ -62,12 +59,14 @@ func (g *gainCheck) observe(l Limits, f Facts, r rates) {
 		}
 	case !r.isBehind:
 		if !isHeld || required(l, f) <= float64(g.held.Workers) {
-			*g = gainCheck{fastest: g.fastest}
+			*g = gainCheck{}
 		}
 	case g.proven.workers == 0:
 		g.proven = r
 	case r.workers > g.proven.workers && g.hasGained(r):
-		*g = gainCheck{proven: r, fastest: g.fastest}
+		if r.age >= l.trial()/2 { // A service with a rate limit allows a burst after the restart.
+			*g = gainCheck{proven: r}
+		}
 	case r.workers > g.proven.workers:
 		if isDue {
 			g.takeBack(l, f.At, r)
@@ -76,10 +75,7 @@ func (g *gainCheck) observe(l Limits, f Facts, r rates) {
 		g.proven = r
 	case !isWarm: // Caches and queues are still filling.
 	case r.read > (1+2*noise)*g.proven.read: // The limit has been lifted.
-		*g = gainCheck{proven: r, fastest: g.fastest}
-	case r.workers < g.proven.workers && r.read < (1-noise)*g.proven.read: // takeBack has gone too far.
-		g.held.Workers = g.proven.workers
-		g.fastest = 0
+		*g = gainCheck{proven: r}
 	}
 }
 
@@ -93,14 +89,9 @@ func (g *gainCheck) hasGained(r rates) bool {
 // added returns the relative increase of the workers.
 func (g *gainCheck) added(r rates) float64 { return float64(r.workers)/float64(g.proven.workers) - 1 }
 
-// takeBack ends a failed attempt. The job may have had too many workers even before it, so takeBack
-// keeps only as many as the rate would need if nothing slowed them down.
+// takeBack ends a failed attempt.
 func (g *gainCheck) takeBack(l Limits, now time.Time, r rates) {
 	g.held = Ceiling{Workers: g.proven.workers, Limit: r.suspect}
-	if g.fastest > 0 {
-		enough := max((1-noise)*g.proven.read/g.fastest, float64(g.proven.workers)/maxCut)
-		g.held.Workers = min(g.held.Workers, l.bound(int(math.Ceil(enough))))
-	}
 	if r.suspect == SplitLimited && r.work > (1+g.added(r)/2)*g.proven.work {
 		g.held.Limit = NoGain // The work was divided, but each row now takes longer.
 	}

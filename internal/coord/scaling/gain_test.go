@@ -1,6 +1,7 @@
 package scaling
 
 import (
+	"cmp"
 	"math"
 	"slices"
 	"testing"
@@ -15,6 +16,7 @@ type jobModel struct {
 	capacity func(workers float64) float64
 	waits    bool // all workers look busy while the job is behind
 	suspect  Reason
+	most     int // workers that the autoscaler starts; 0: any number
 
 	tracker *Tracker
 	sample  Sample
@@ -43,8 +45,9 @@ func (j *jobModel) run(seconds int) (decisions []int) {
 			s.Busy = float64(s.Workers)
 		}
 		s.Work = s.Busy
-		if j.last = j.tracker.Observe(*s); j.last.Workers != s.Workers {
-			s.Workers = j.last.Workers
+		j.last = j.tracker.Observe(*s)
+		if n := min(j.last.Workers, cmp.Or(j.most, math.MaxInt)); n != s.Workers {
+			s.Workers = n
 			decisions = append(decisions, s.Workers)
 		}
 	}
@@ -66,17 +69,20 @@ func TestWorkersMustRaiseTheRate(t *testing.T) {
 		"a saturated service": {
 			jobModel{arrival: 3, capacity: upTo(1), waits: true, suspect: SplitLimited}, []int{1, 2, 1}, "no-gain",
 		},
-		"a larger service": {jobModel{arrival: 9, capacity: upTo(2.9), waits: true}, []int{1, 2, 4, 8, 3}, "no-gain"},
+		"a larger service": {jobModel{arrival: 9, capacity: upTo(2.9), waits: true}, []int{1, 2, 4, 8, 4}, "no-gain"},
 		"a hot key":        {jobModel{arrival: 3, capacity: hotKey, suspect: KeyLimited}, []int{1, 2, 1}, "hot-key"},
 		"a hot key on many workers": {
-			jobModel{arrival: 20, capacity: hotKey, suspect: KeyLimited}, []int{6, 12, 2}, "hot-key",
+			jobModel{arrival: 20, capacity: hotKey, suspect: KeyLimited}, []int{6, 12, 6}, "hot-key",
 		},
 		"six splits": {
 			jobModel{arrival: 20, capacity: sixSplits, suspect: SplitLimited}, []int{3, 6, 12, 6}, "single-split",
 		},
-		"taking back too many": {
+		"never below the proven number": {
 			jobModel{arrival: 20, capacity: func(w float64) float64 { return min(w/2, 2) }},
-			[]int{4, 8, 2, 4}, "no-gain",
+			[]int{4, 8, 4}, "no-gain",
+		},
+		"the autoscaler has a lower maximum": {
+			jobModel{arrival: 20, capacity: upTo(4), waits: true, most: 6}, []int{4, 6, 4}, "no-gain",
 		},
 		"all help":  {jobModel{arrival: 20, capacity: upTo(99)}, []int{1, 2, 4, 8, 16}, "steady"},
 		"no input":  {jobModel{capacity: upTo(99)}, []int{8, 1}, "steady"},
@@ -166,5 +172,50 @@ func TestSilenceTakesOneDecision(t *testing.T) {
 	j.arrival = 0
 	if got := j.run(150); !slices.Equal(got, []int{1}) {
 		t.Errorf("decisions %v, want only the minimum", got)
+	}
+}
+
+func TestBurstIsNoGain(t *testing.T) {
+	j := jobModel{arrival: 9, capacity: upTo(1), waits: true}
+	j.start(1)
+	j.tracker = NewTracker(Limits{})
+	got := j.run(16)
+	j.capacity = upTo(2)
+	got = append(got, j.run(10)...)
+	j.capacity = upTo(1)
+	got = append(got, j.run(300)...)
+	if want := []int{2, 1}; !slices.Equal(got, want) {
+		t.Errorf("decisions %v, want %v", got, want)
+	}
+}
+
+func TestOutageDoesNotFailATrial(t *testing.T) {
+	j := jobModel{arrival: 20, capacity: upTo(4)}
+	j.start(4)
+	got := j.run(16)
+	j.sample.Partial = true
+	j.capacity = upTo(1)
+	got = append(got, j.run(100)...)
+	j.sample.Partial = false
+	j.capacity = upTo(99)
+	got = append(got, j.run(60)...)
+	if want := []int{8, 16}; !slices.Equal(got, want) {
+		t.Errorf("decisions %v, want %v", got, want)
+	}
+}
+
+func TestBackfillKeepsItsWorkers(t *testing.T) {
+	for _, s := range []Sample{{Peak: 0.85, Busy: 6}, {Peak: 0.3, Busy: 2, Lag: 100}} {
+		tracker := NewTracker(Limits{Settle: time.Minute})
+		s.Workers = 8
+		s.Partitions = 64
+		var st Status
+		for second := range 150 {
+			s.At = noon.Add(time.Duration(second) * time.Second)
+			st = tracker.Observe(s)
+		}
+		if st.Workers != 8 || st.Reason != Unknown {
+			t.Errorf("at a utilization of %v: %+v, want 8 workers at an unknown rate", s.Peak, st.Decision)
+		}
 	}
 }

@@ -14,6 +14,8 @@ const (
 	firstRestart = 10 * time.Second // assumed rescale downtime until one is measured
 	// leastBusy is the total utilization below which the processing rate is too noisy to use.
 	leastBusy = 0.05
+	// working is a utilization of one lane that checkpoints and polling do not explain.
+	working = 0.5
 	// A job is behind if its busiest lane is saturated, or if its lag always exceeds the rows that it
 	// reads in behindSeconds.
 	saturated     = 0.9
@@ -56,7 +58,7 @@ type Tracker struct {
 	workers int           // number of the last decision; 0: none
 	raised  time.Time     // time of the last increase
 	falls   time.Time     // since when a fall has been deferred; zero: none is
-	since   time.Time     // of the last change of workers
+	since   time.Time     // of the last change of workers or outage of a source
 	commits []Sample      // the first sample after each recent commit of these workers
 	gain    gainCheck
 }
@@ -85,6 +87,10 @@ func (t *Tracker) Observe(s Sample) Status {
 		Partial:    s.Partial,
 		PerWorker:  t.rate,
 	}
+	if s.Partial { // Workers cannot show a gain without their input.
+		t.since = s.At
+	}
+	p := Past{Workers: t.workers, Raised: t.raised}
 	if t.add(s) {
 		r := t.measure()
 		if r.read > 0 && r.busy >= leastBusy {
@@ -93,15 +99,15 @@ func (t *Tracker) Observe(s Sample) Status {
 		f.Arrival = r.arrival
 		f.PerWorker = t.rate
 		f.Behind = r.isBehind
-		f.Idle = t.rate == 0 && !r.isBehind && !r.isQueued
+		f.Idle = t.rate == 0 && !r.hasWork
 		if r.isUnknown() {
 			f.PerWorker = 0
 		}
-		t.gain.observe(t.limits, f, r)
+		t.gain.observe(t.limits, f, p, r)
 	} else if !s.Moving {
 		f.Stale = true
 	}
-	p := Past{Workers: t.workers, Raised: t.raised, Ceiling: t.gain.ceiling()}
+	p.Ceiling = t.gain.ceiling()
 	p.Highest, p.Full = t.highest(s.At)
 	d := t.deferPartialFall(Decide(t.limits, f, p), s.At)
 	// Without a real decision to remember, the next sample starts from the running workers again.
@@ -186,7 +192,8 @@ func (t *Tracker) add(s Sample) bool {
 	}
 	if n := len(t.samples); n > 0 {
 		last := t.samples[n-1]
-		if s.At.Sub(last.At) > StaleAfter || s.Workers != last.Workers || s.Basis != last.Basis {
+		hasRecovered := last.Partial && !s.Partial
+		if s.At.Sub(last.At) > StaleAfter || s.Workers != last.Workers || s.Basis != last.Basis || hasRecovered {
 			t.samples = t.samples[:0]
 		}
 	}
@@ -201,12 +208,12 @@ type rates struct {
 	read, arrival float64       // rows per second
 	busy, work    float64       // as in Sample
 	isBehind      bool
-	isQueued      bool
+	hasWork       bool   // even if no rows are read
 	suspect       Reason // of most samples
 }
 
 // isUnknown reports whether the job works at an unknown rate, on a backfill or on queued rows.
-func (r rates) isUnknown() bool { return r.read <= 0 && (r.isBehind || r.isQueued) }
+func (r rates) isUnknown() bool { return r.read <= 0 && r.hasWork }
 
 func (t *Tracker) measure() rates {
 	first, last := t.samples[0], t.samples[len(t.samples)-1]
@@ -214,8 +221,8 @@ func (t *Tracker) measure() rates {
 	r := rates{workers: last.Workers, age: last.At.Sub(t.since), suspect: NoGain}
 	r.read = float64(last.Rows-first.Rows) / seconds
 	r.arrival = max(0, r.read+float64(last.Lag-first.Lag)/seconds)
-	r.isQueued = slices.ContainsFunc(t.samples, func(s Sample) bool { return s.Queued })
-	if r.isQueued {
+	isQueued := slices.ContainsFunc(t.samples, func(s Sample) bool { return s.Queued })
+	if isQueued {
 		// A shuffle can hold minutes of a slow lane's work, so rows that are read may be far from done.
 		r.read = t.committedRate()
 	}
@@ -231,6 +238,8 @@ func (t *Tracker) measure() rates {
 		leastLag = min(leastLag, s.Lag)
 	}
 	r.isBehind = peak >= saturated || (r.read > 0 && float64(leastLag) > behindSeconds*r.read)
+	// A lag alone is no work: its split may be paused until others catch up in event time.
+	r.hasWork = r.isBehind || isQueued || peak >= working || (leastLag > 0 && peak >= leastBusy)
 	for _, reason := range []Reason{SplitLimited, KeyLimited} {
 		if peak >= target && suspects[reason] > 0.5 {
 			r.suspect = reason
