@@ -309,6 +309,7 @@ func (m *Machine) discover(body *pb.Manifest, now time.Time) (changed bool) {
 		return changed
 	}
 	m.traffic.retire(m.splits(body, now))
+	hasAdded := false
 	for _, listings := range m.listings {
 		m.releaseArchives(listings)
 		if areStale(body, listings) {
@@ -318,6 +319,7 @@ func (m *Machine) discover(body *pb.Manifest, now time.Time) (changed bool) {
 		var missing []*pb.Split
 		for _, l := range listings {
 			f := checkpoint.Discovered(body, l, func() uint32 { return unplaced })
+			hasAdded = hasAdded || len(f.Added) > 0
 			changed = changed || f.Changed
 			missing = append(missing, f.Missing...)
 			for _, w := range f.Warnings {
@@ -330,6 +332,8 @@ func (m *Machine) discover(body *pb.Manifest, now time.Time) (changed bool) {
 		m.noteListed(listings, missing, now)
 	}
 	clear(m.listings)
-	assignNewSplits(body, m.traffic.demands(m.splits(body, now)))
+	if hasAdded {
+		assignNewSplits(body, m.traffic.demands(m.splits(body, now)))
+	}
 	return changed
 }

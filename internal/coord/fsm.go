@@ -91,6 +91,7 @@ type Machine struct {
 	quarantine  quarantine
 	traffic     traffic
 	balancedAt  time.Time // see checkBalance
+	loadMoves   int       // restarts by checkBalance since the job last kept up
 
 	listings map[string][]checkpoint.Listing // pending discoveries, by their first source
 	archives map[string]uint64               // numbers of uncommitted archives, by source

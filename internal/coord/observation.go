@@ -1,7 +1,6 @@
 package coord
 
 import (
-	"slices"
 	"time"
 
 	"github.com/sabot-stream/sabot/checkpoint"
@@ -24,6 +23,7 @@ type observation struct {
 type work struct {
 	rows, busy float64 // of all lanes
 	peak       float64 // highest fraction of time for which a lane worked or waited to send rows
+	peakBusy   float64 // the same without the waiting
 }
 
 const workDecay = 0.9
@@ -92,21 +92,32 @@ func (t observation) next(l *pb.Load, manifest *pb.Manifest, group uint32, now t
 func (t *observation) addWork(was observation) {
 	t.work = map[uint32]work{}
 	t.reports = was.reports*workDecay + 1
-	isKeyBound := slices.ContainsFunc(t.load.Lanes, func(x *pb.LaneLoad) bool {
-		return x.Stage > 0 && x.Busy >= saturated
-	})
 	for _, x := range t.load.Lanes {
-		occupied := x.Busy
-		if !isKeyBound { // Otherwise the rows would wait for that keyed lane wherever they were read.
-			occupied += x.Blocked
-		}
-		w, busy := t.work[x.Stage], x.Busy-x.Throttled
-		t.work[x.Stage] = work{w.rows + x.RowsPerSecond, w.busy + busy, max(w.peak, occupied)}
+		w := t.work[x.Stage]
+		w.rows += x.RowsPerSecond
+		w.busy += x.Busy - x.Throttled
+		w.peak = max(w.peak, x.Busy+x.Blocked)
+		w.peakBusy = max(w.peakBusy, x.Busy)
+		t.work[x.Stage] = w
 	}
 	for stage, old := range was.work {
 		w := t.work[stage]
-		t.work[stage] = work{w.rows + old.rows*workDecay, w.busy + old.busy*workDecay, w.peak + old.peak*workDecay}
+		w.rows += old.rows * workDecay
+		w.busy += old.busy * workDecay
+		w.peak += old.peak * workDecay
+		w.peakBusy += old.peakBusy * workDecay
+		t.work[stage] = w
 	}
+}
+
+// isKeyBound reports whether a lane of a keyed stage is saturated.
+func (t observation) isKeyBound() bool {
+	for stage, w := range t.work {
+		if stage > 0 && w.peakBusy >= saturated*t.reports {
+			return true
+		}
+	}
+	return false
 }
 
 // SplitStatus describes a split as of its worker's last load report, or else the last commit.

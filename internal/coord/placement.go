@@ -18,7 +18,7 @@ type bundle struct {
 	splits   []*pb.Split
 	source   string  // of the first split
 	position float64 // of the first split in that source, from 0 to 1
-	weight   int64   // in thousandths of the mean demand of a split
+	weight   int64   // in rows
 	isReady  bool    // some split can be read now
 }
 
@@ -104,19 +104,29 @@ func (b *bundle) moveTo(group uint32) {
 }
 
 // scale returns a function that weighs a split. An unknown split counts as an average one. An idle
-// split counts a little, so that idle splits are spread too.
+// split counts a little, so that idle splits are spread too. That minimum is bounded by the median,
+// because a single split that falls behind raises the mean without limit.
 func (d demands) scale() func(splitKey) int64 {
-	const average = 1000
-	var total int64 // an integer, so that it does not depend on the order of the map
+	var busy []int64
+	var total int64
 	for _, rows := range d {
-		total += int64(min(rows, maxDemand))
+		if n := int64(min(rows, maxDemand)); n > 0 {
+			busy = append(busy, n)
+			total += n
+		}
 	}
+	if total == 0 {
+		return func(splitKey) int64 { return 1 }
+	}
+	slices.Sort(busy)
+	mean := float64(total) / float64(len(d))
+	least := max(1, minLoad*min(mean, float64(busy[(len(busy)-1)/2])))
 	return func(k splitKey) int64 {
 		rows, known := d[k]
-		if !known || total == 0 {
-			return average
+		if !known {
+			rows = mean
 		}
-		return int64(average * max(minLoad, min(rows, maxDemand)*float64(len(d))/float64(total)))
+		return int64(max(least, min(rows, maxDemand)))
 	}
 }
 
@@ -124,11 +134,22 @@ func (d demands) scale() func(splitKey) int64 {
 const maxDemand = 1e12
 
 // placement is a tentative assignment of bundles. It refers to groups by their index.
+//
+// A row of one source may cost a thousand times as much as a row of another, so even totals are not
+// enough: each source must be spread too. A placement therefore minimizes its imbalance, which is
+// the sum of the squares of each group's share of all rows, and of its share of each source.
 type placement struct {
 	bundles []*bundle
-	owner   []int            // by bundle; nobody if it has none yet
-	load    []int64          // by group
-	counts  map[string][]int // of bundles, by source and group
+	owner   []int   // by bundle; nobody if it has none yet
+	load    []int64 // by group
+	total   int64   // weight of all bundles
+	sources map[string]*sourceLoad
+}
+
+// sourceLoad is the part of a placement's load and total that belongs to one source.
+type sourceLoad struct {
+	load  []int64
+	total int64
 }
 
 const nobody = -1
@@ -138,12 +159,14 @@ func emptyPlacement(bundles []*bundle, groups int) *placement {
 		bundles: bundles,
 		owner:   slices.Repeat([]int{nobody}, len(bundles)),
 		load:    make([]int64, groups),
-		counts:  map[string][]int{},
+		sources: map[string]*sourceLoad{},
 	}
 	for _, b := range bundles {
-		if p.counts[b.source] == nil {
-			p.counts[b.source] = make([]int, groups)
+		if p.sources[b.source] == nil {
+			p.sources[b.source] = &sourceLoad{load: make([]int64, groups)}
 		}
+		p.sources[b.source].total += b.weight
+		p.total += b.weight
 	}
 	return p
 }
@@ -166,18 +189,25 @@ func (p *placement) move(i, to int) {
 	b := p.bundles[i]
 	if from := p.owner[i]; from != nobody {
 		p.load[from] -= b.weight
-		p.counts[b.source][from]--
+		p.sources[b.source].load[from] -= b.weight
 	}
 	p.owner[i] = to
 	p.load[to] += b.weight
-	p.counts[b.source][to]++
+	p.sources[b.source].load[to] += b.weight
 }
 
-// lightest returns the group with the least load, and among those with the least of a source.
+// isLighter reports whether rows of a source add less imbalance in group a than in group b, even
+// after a has received the extra rows of that source.
+func (p *placement) isLighter(src *sourceLoad, a, b int, extra int64) bool {
+	ratio := float64(p.total) / float64(max(1, src.total))
+	return ratio*ratio*float64(src.load[a]+extra-src.load[b]) < float64(p.load[b]-p.load[a]-extra)
+}
+
+// lightest returns the best group for more rows of a source.
 func (p *placement) lightest(source string) (best int) {
-	counts := p.counts[source]
-	for g, load := range p.load {
-		if load < p.load[best] || (load == p.load[best] && counts[g] < counts[best]) {
+	src := p.sources[source]
+	for g := range p.load {
+		if p.isLighter(src, g, best, 0) {
 			best = g
 		}
 	}
@@ -194,7 +224,7 @@ func (p *placement) fill() {
 }
 
 // level offers each bundle to the lightest group, beginning with those of the heaviest group, and
-// reports whether any has moved. A bundle moves only if that narrows the gap between the two groups.
+// reports whether any has moved. A bundle moves only if that lowers the imbalance.
 func (p *placement) level() (moved bool) {
 	offers := make([][]int, len(p.load))
 	for i, g := range p.owner {
@@ -216,7 +246,7 @@ func (p *placement) level() (moved bool) {
 		i := offers[from][0]
 		offers[from] = offers[from][1:]
 		b := p.bundles[i]
-		if to := p.lightest(b.source); b.weight > 0 && p.load[to]+b.weight < p.load[from] {
+		if to := p.lightest(b.source); b.weight > 0 && p.isLighter(p.sources[b.source], to, from, b.weight) {
 			p.move(i, to)
 			moved = true
 		}
@@ -227,11 +257,12 @@ func (p *placement) level() (moved bool) {
 // bundles if all other groups are half full, so it starts over if that is better by a tenth.
 func balancedPlacement(bundles []*bundle, live []uint32) *placement {
 	sticky := currentPlacement(bundles, live)
-	sticky.fill()
-	for sticky.level() { // Each move lowers the sum of the squared loads, so this ends.
-	}
 	anew := emptyPlacement(bundles, len(live))
-	anew.fill()
+	for _, p := range []*placement{sticky, anew} {
+		p.fill()
+		for p.level() { // Each move lowers the imbalance, so this ends.
+		}
+	}
 	if 10*slices.Max(anew.load) < 9*slices.Max(sticky.load) {
 		return anew
 	}
@@ -282,6 +313,8 @@ const (
 	// lower the load by minRelief.
 	rebalanceAfter = 30 * time.Second
 	minRelief      = 0.25
+	// The relief is only an estimate, so each move doubles that time until the job keeps up.
+	maxRebalanceDoublings = 6
 
 	balanceInterval = 5 * time.Second // between two checks
 	behindSeconds   = 2               // of reading, from which a lag counts
@@ -324,12 +357,13 @@ func (m *Machine) checkBalance(now time.Time) {
 			m.log(false, "a worker is falling behind, moving splits to the others", "worker", w.name)
 			m.scheduleReassignment(now, 0)
 			m.reassign.forLoad = true
+			m.loadMoves++
 			return
 		}
 	}
 }
 
-// trackArrears returns the workers that have been behind for rebalanceAfter.
+// trackArrears returns the workers that have been behind for long enough to justify a restart.
 func (m *Machine) trackArrears(splits []SplitStatus, now time.Time) (overdue []*member) {
 	lags := map[uint32]int64{}
 	unknown := map[uint32]bool{}
@@ -340,6 +374,9 @@ func (m *Machine) trackArrears(splits []SplitStatus, now time.Time) (overdue []*
 		unknown[s.Group] = unknown[s.Group] || lag < 0
 	}
 	isCongested := len(checkpoint.Congested(m.manifest)) > 0
+	isKeyBound := m.find(func(w *member) bool { return w.assigned && w.observed.isKeyBound() }) != nil
+	patience := rebalanceAfter << min(m.loadMoves, maxRebalanceDoublings)
+	keepsUp := now.Sub(m.traffic.started) >= patience // Just after a restart, no worker seems behind.
 	for _, w := range m.members {
 		if !w.assigned || w.observed.load == nil {
 			continue
@@ -347,16 +384,23 @@ func (m *Machine) trackArrears(splits []SplitStatus, now time.Time) (overdue []*
 		lag := lags[w.group]
 		rate := w.observed.work[0].rows / w.observed.reports
 		occupied := w.observed.work[0].peak / w.observed.reports
+		if isKeyBound { // Blocked rows would wait for that keyed lane wherever they were read.
+			occupied = w.observed.work[0].peakBusy / w.observed.reports
+		}
 		isBehind := (occupied >= minBusy && float64(lag) > behindSeconds*rate) ||
 			(occupied >= saturated && unknown[w.group])
+		keepsUp = keepsUp && !isBehind
 		switch {
 		case !isBehind, isCongested, w.observed.load.Outage != "": // Others would wait for the same sink or bucket.
 			w.arrears = arrears{}
 		case w.arrears.since.IsZero(), 2*lag < w.arrears.lag: // If the lag halves, it may soon be gone.
 			w.arrears = arrears{now, lag}
-		case now.Sub(w.arrears.since) >= rebalanceAfter:
+		case now.Sub(w.arrears.since) >= patience:
 			overdue = append(overdue, w)
 		}
+	}
+	if keepsUp {
+		m.loadMoves = 0
 	}
 	return overdue
 }

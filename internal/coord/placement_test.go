@@ -41,6 +41,15 @@ func TestAssignSplits(t *testing.T) {
 		"each topic is spread":    {[]int{3, 3}, nil, []uint32{0, 0, 0, 0, 0, 0}, []uint32{0, 2, 1, 1, 2, 0}},
 		"balanced":                {[]int{4}, []float64{9, 4, 10, 5}, []uint32{2, 0, 1, 0}, []uint32{2, 0, 1, 0}},
 		"unknown is not idle":     {[]int{4}, []float64{90, -1, 0, 0}, []uint32{0, 0, 1, 2}, []uint32{0, 1, 2, 2}},
+		"few rows may be expensive": {
+			[]int{2, 3}, []float64{3e6, 3e6, 1200, 1200, 1200}, []uint32{0, 1, 2, 2, 2}, []uint32{0, 1, 2, 0, 1},
+		},
+		"busy topics of one partition": {
+			[]int{1, 1, 1, 1}, []float64{900, 900, 5, 5}, []uint32{0, 0, 1, 2}, []uint32{0, 1, 2, 2},
+		},
+		"beside a huge lag": {
+			[]int{5}, []float64{1e9, 42e3, 42e3, 0, 0}, []uint32{0, 1, 1, 2, 2}, []uint32{0, 1, 2, 2, 1},
+		},
 		"no single move helps": {
 			[]int{8}, []float64{8, 8, 3, 3, 3, 3, 3, 3},
 			[]uint32{0, 0, 1, 1, 1, 2, 2, 2}, []uint32{0, 1, 2, 2, 2, 0, 1, 2},
@@ -66,12 +75,12 @@ func TestTasksGetSplitsByLag(t *testing.T) {
 	source, keyed := []uint32{0}, []uint32{1}
 	manifest := &pb.Manifest{
 		Groups:  []*pb.Group{{Id: 0, Stages: keyed}, {Id: 1, Stages: source}, {Id: 2, Stages: source}},
-		Sources: topics(2, 1),
+		Sources: topics(1, 1, 1),
 	}
 	assign(manifest, nil, new(traffic).demands([]SplitStatus{
 		{Source: "t0", ID: "0", LagRows: 10},
-		{Source: "t0", ID: "1", LagRows: 500},
-		{Source: "t1", ID: "0", LagRows: -1, LagBytes: 1e6},
+		{Source: "t1", ID: "0", LagRows: 500},
+		{Source: "t2", ID: "0", LagRows: -1, LagBytes: 1e6},
 	}))
 	if got, want := splitGroups(manifest), []uint32{2, 2, 1}; !slices.Equal(got, want) {
 		t.Errorf("the splits have groups %v, want %v", got, want)
@@ -136,7 +145,10 @@ func TestRandomPlacements(t *testing.T) {
 		for _, bundles := range bundlesOf(manifest, d) {
 			p := currentPlacement(bundles, live)
 			for i, b := range bundles {
-				if b.weight > 0 && slices.Min(p.load)+b.weight < p.load[p.owner[i]] {
+				if b.weight == 0 || slices.Index(p.owner, p.owner[i]) == i {
+					continue // Each group keeps its heaviest bundle.
+				}
+				if p.isLighter(p.sources[b.source], p.lightest(b.source), p.owner[i], b.weight) {
 					t.Fatalf("seed %d: a move of %d from group %d would level %v", seed, b.weight, p.owner[i], p.load)
 				}
 			}
@@ -167,7 +179,7 @@ type topicModel struct {
 	*clusterRig
 	rates, read, lag map[string]int64 // by split
 	hidesLag         bool
-	isKeyBound       bool // the source lanes wait for a keyed lane
+	isKeyBound       bool // the source lanes wait for a keyed lane of worker b
 }
 
 func newTopicModel(t *testing.T, splits int, workers ...WorkerID) *topicModel {
@@ -216,7 +228,9 @@ func (c *topicModel) readSecond(group uint32) *pb.Load {
 	l := &pb.Load{Lanes: []*pb.LaneLoad{{Busy: float64(rows) / 1000, RowsPerSecond: float64(rows)}}}
 	if c.isKeyBound {
 		source := l.Lanes[0]
-		l.Lanes = append(l.Lanes, &pb.LaneLoad{Stage: 1, Busy: source.Busy})
+		if group == c.groups["b"].Group {
+			l.Lanes = append(l.Lanes, &pb.LaneLoad{Stage: 1, Busy: 1})
+		}
 		source.Busy, source.Blocked = 0, source.Busy
 	}
 	for src, s := range checkpoint.SplitsOf(c.m.manifest, group) {
@@ -266,6 +280,38 @@ func TestSplitsFollowTheLoad(t *testing.T) {
 				t.Errorf("%s: split %s still has a lag of %d", name, id, c.lag[id])
 			}
 		}
+	}
+}
+
+func TestMovesBackOffUntilTheJobKeepsUp(t *testing.T) {
+	tier.Integration(t)
+	c := newTopicModel(t, 12, "a", "b", "c")
+	// secondsToMove overloads the worker with the most splits.
+	secondsToMove := func() (seconds int) {
+		clear(c.rates)
+		clear(c.lag)
+		counts := map[uint32]int{}
+		for _, g := range splitGroups(c.m.manifest) {
+			counts[g]++
+		}
+		fullest := slices.MaxFunc(c.runners(), func(a, b WorkerID) int {
+			return counts[c.groups[a].Group] - counts[c.groups[b].Group]
+		})
+		c.load(fullest, 900, 900)
+		for seconds < 300 && c.run(1) == 0 {
+			seconds++
+		}
+		return seconds
+	}
+	for _, want := range []int{30, 60, 120} {
+		if got := secondsToMove(); got < want || got > want+20 {
+			t.Errorf("a move after %d seconds, want about %d", got, want)
+		}
+	}
+	clear(c.rates)
+	c.run(250)
+	if got := secondsToMove(); got > 50 {
+		t.Errorf("a move after %d seconds although the job had caught up, want about 30", got)
 	}
 }
 
