@@ -154,6 +154,9 @@ type sourceLoad struct {
 
 const nobody = -1
 
+// maxPasses bounds the calls of level for one placement.
+const maxPasses = 1000
+
 func emptyPlacement(bundles []*bundle, groups int) *placement {
 	p := &placement{
 		bundles: bundles,
@@ -260,7 +263,8 @@ func balancedPlacement(bundles []*bundle, live []uint32) *placement {
 	anew := emptyPlacement(bundles, len(live))
 	for _, p := range []*placement{sticky, anew} {
 		p.fill()
-		for p.level() { // Each move lowers the imbalance, so this ends.
+		// Each move lowers the imbalance, but rounding could make ties look like gains forever.
+		for pass := 0; pass < maxPasses && p.level(); pass++ {
 		}
 	}
 	if 10*slices.Max(anew.load) < 9*slices.Max(sticky.load) {
