@@ -55,6 +55,9 @@ func (m *Machine) wantsCheckpoint() bool {
 	if m.open != nil || !m.running() || m.anyRunner(func(w *member) bool { return w.progress == nil }) {
 		return false
 	}
+	if m.awaitsInherited() {
+		return false
+	}
 	last := m.stopping && m.requestedSince(m.stopFrom)
 	if m.hasChanges() && (!last || m.unfinished()) {
 		return true

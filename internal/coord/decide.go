@@ -333,6 +333,10 @@ func (m *Machine) scheduleCompactions(small bool, now time.Time) {
 		}
 		use.markInline(m.manifest)
 	}
+	m.sendCompactions(policy, use, now)
+}
+
+func (m *Machine) sendCompactions(policy Policy, use usage, now time.Time) {
 	for _, w := range m.members {
 		if !w.assigned {
 			continue
@@ -343,11 +347,39 @@ func (m *Machine) scheduleCompactions(small bool, now time.Time) {
 		for _, t := range next {
 			m.tasks = append(m.tasks, task{
 				at: t.at, group: w.group, n: m.next, until: now.Add(timeout), bytes: t.bytes,
-				inputs: inputsOf(t.Compaction, t.Objects),
+				inputs: inputsOf(t.Compaction, t.Objects), delaysEnd: policy.isOnlyRound,
 			})
 			m.send(w, &pb.ToWorker{Message: &pb.ToWorker_Compaction{Compaction: t.CompactionTask}})
 		}
 	}
+}
+
+// compactInherited begins the compactions that earlier runs of a bounded job have left. No compaction
+// follows the end of the input, so a job that reads a new file in each run would otherwise keep all
+// old versions of its rows.
+func (m *Machine) compactInherited(now time.Time) {
+	if m.stopping || m.manifest.Ended || m.reassign != nil || checkpoint.InWaves(m.manifest) {
+		return
+	}
+	for _, src := range m.manifest.Sources {
+		if src.Live || slices.ContainsFunc(src.Splits, func(s *pb.Split) bool { return !s.Bounded }) {
+			return
+		}
+	}
+	policy := m.set.Policy
+	policy.isOnlyRound = true
+	if use := policy.usage(m.manifest); !quick(use.state) { // Less is not worth a delay.
+		m.sendCompactions(policy, use, now)
+	}
+}
+
+// awaitsInherited reports whether the final checkpoint should wait for the results of compactInherited.
+func (m *Machine) awaitsInherited() bool {
+	if m.stopping || m.reassign != nil || m.anyRunner(func(w *member) bool { return w.progress.Urgent }) {
+		return false
+	}
+	delaysEnd := func(t task) bool { return t.delaysEnd && !t.failed }
+	return m.sourcesEnded() && slices.ContainsFunc(m.tasks, delaysEnd) && m.runningCompactions() > 0
 }
 
 // tasksOf returns the running compactions of a group.

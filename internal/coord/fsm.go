@@ -153,6 +153,8 @@ type task struct {
 	bytes  int64     // size of the inputs
 	inputs []refID   // oldest first
 	failed bool      // no result will follow
+
+	delaysEnd bool // see awaitsInherited
 }
 
 // commitInFlight is a manifest that is being committed, and the actions that follow its commit.

@@ -249,6 +249,7 @@ func (m *Machine) start(now time.Time) {
 	}
 	m.finals, m.stopFrom = 0, m.next // the restart may have abandoned the last checkpoint of a stop
 	m.traffic.started = now
+	isFirst := !m.hasAssigned
 	for _, w := range m.members {
 		if !w.hasGroup {
 			continue
@@ -265,5 +266,8 @@ func (m *Machine) start(now time.Time) {
 
 			ToleratesAll: m.set.MaxBad >= 1,
 		}}})
+	}
+	if isFirst {
+		m.compactInherited(now)
 	}
 }

@@ -30,8 +30,9 @@ type Policy struct {
 	Tasks         int   // maximum number of small, and of large, compactions of a group; see forLanes [64]
 	BudgetDivisor int64 // compactions read 1/BudgetDivisor of the state at a time; see budgets [8]
 
-	inRound bool // the compactions follow a small checkpoint; see forRound
-	lanes   int  // of the group
+	inRound     bool // the compactions follow a small checkpoint; see forRound
+	isOnlyRound bool // the job may end before it can schedule more compactions
+	lanes       int  // of the group
 }
 
 func (p Policy) withDefaults() Policy {
@@ -132,6 +133,9 @@ func (p Policy) taskBytes(state int64) int64 {
 // budgets returns how many bytes the small and the large compactions of a group may read at a time.
 // No lane gets more than MaxBytes, which bounds the queue of a worker with much state.
 func (p Policy) budgets(jobState, groupState int64) (small, large int64) {
+	if p.isOnlyRound {
+		return p.MaxBytes, int64(max(1, p.lanes)) * p.MaxBytes
+	}
 	least := max(2*p.SmallBytes, p.negligibleBytes())
 	perLane := min(groupState/p.BudgetDivisor, p.MaxBytes)
 	large = min(int64(max(1, p.lanes))*perLane, mostAtOnce(groupState))
