@@ -209,12 +209,12 @@ func (p *poll) decideMissing(e *entry) error {
 	case !e.consumed():
 		s.Warning = e.path() + " disappeared before it was read. It is read if it comes back"
 	case p.req.SkipLost:
-		s.Warning = fmt.Sprintf("%s disappeared; its rows after position %q are lost", e.path(), e.Position)
+		s.Warning = fmt.Sprintf("%s disappeared; %s are lost", e.path(), unreadRows(e.Position))
 		s.FollowsGap = true
 	default:
-		return fatal(fmt.Errorf("%s no longer exists, but had not been read to its end: its rows after position %q "+
+		return fatal(fmt.Errorf("%s no longer exists, but had not been read to its end: %s "+
 			"are lost. Put the file back, or allow the source to lose rows with "+
-			"on_loss = 'skip'", e.path(), e.Position))
+			"on_loss = 'skip'", e.path(), unreadRows(e.Position)))
 	}
 	p.add(s)
 	return nil
@@ -252,4 +252,12 @@ func (p *poll) now() time.Time {
 		return time.Now()
 	}
 	return p.req.Now()
+}
+
+// unreadRows describes the rest of a file.
+func unreadRows(at connectors.Position) string {
+	if at == dividedPosition {
+		return "its unread rows"
+	}
+	return fmt.Sprintf("its rows after position %q", at)
 }

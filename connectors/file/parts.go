@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math"
 	"math/bits"
+	"runtime/debug"
 	"slices"
 	"strings"
 
@@ -100,8 +101,10 @@ func (s Source) divide(ctx context.Context, known *connectors.Known, files []con
 		if _, isKnown := known.Version(f.ID); isKnown {
 			return nil
 		}
-		groups, err := s.countRowGroups(ctx, string(f.ID))
-		if n = min(n, groups); n > 1 {
+		// The engine derives the runtime's limit from --memory. All parts may be open at once.
+		memory := float64(debug.SetMemoryLimit(-1)/2) * float64(f.Bytes) / float64(total)
+		most, err := s.mostParts(ctx, string(f.ID), memory)
+		if n = min(n, most); n > 1 {
 			divided[i] = nil
 			for k := range n {
 				divided[i] = append(divided[i], part{k + 1, n}.splitOf(f))
@@ -112,7 +115,11 @@ func (s Source) divide(ctx context.Context, known *connectors.Known, files []con
 	return slices.Concat(divided...), err
 }
 
-func (s Source) countRowGroups(ctx context.Context, path string) (int, error) {
+// pageCopies allows for a reader's compressed page, and for the previous page until it is collected.
+const pageCopies = 3
+
+// mostParts returns how many parts a file can have, if their readers must fit into some bytes.
+func (s Source) mostParts(ctx context.Context, path string, memory float64) (int, error) {
 	in, err := s.openInput(ctx, path)
 	if err != nil {
 		return 0, err
@@ -122,7 +129,8 @@ func (s Source) countRowGroups(ctx context.Context, path string) (int, error) {
 	if err = causeOf(in, err); err != nil {
 		return 0, err
 	}
-	return f.NumRowGroups(), nil
+	readers := memory / pageCopies / float64(max(1, f.PageBytes()))
+	return int(min(float64(f.NumRowGroups()), readers)), nil
 }
 
 // splitOf returns the split for this part of a file. Only the first part reports on the file.

@@ -76,3 +76,23 @@ func (f *File) RowsBefore(group int) (rows int64) {
 	}
 	return rows
 }
+
+// PageBytes estimates the uncompressed size of the pages that a scan of all columns holds at one time.
+// A column chunk without page counts is taken for one page: DuckDB's pages can have 100 MB.
+func (f *File) PageBytes() (most int64) {
+	for _, group := range f.raw.MetaData().RowGroups {
+		var bytes int64
+		for _, chunk := range group.Columns {
+			if chunk.MetaData == nil { // encrypted
+				continue
+			}
+			var pages int64
+			for _, stats := range chunk.MetaData.EncodingStats {
+				pages += int64(stats.Count)
+			}
+			bytes += chunk.MetaData.TotalUncompressedSize / max(1, pages)
+		}
+		most = max(most, bytes)
+	}
+	return most
+}

@@ -6,6 +6,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"testing"
@@ -152,4 +153,20 @@ func TestPartsOfAnObject(t *testing.T) {
 	r := newPartsReader(ctx, t, "far://bucket/a.parquet")
 	r.read(2, 4)
 	r.finish()
+}
+
+func TestPartsMustFitIntoMemory(t *testing.T) {
+	tier.Integration(t)
+	path := filepath.Join(t.TempDir(), "in.parquet")
+	if err := os.WriteFile(path, runtest.LargeParquet(t), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	defer debug.SetMemoryLimit(debug.SetMemoryLimit(-1))
+	for limit, want := range map[int64]int{1 << 30: 4, 4 << 20: 1} {
+		debug.SetMemoryLimit(limit)
+		_, splits, err := file.Source{URL: path}.Describe(t.Context(), connectors.DescribeRequest{MayDivide: true})
+		if err != nil || len(splits) != want {
+			t.Errorf("within %d bytes: got %d splits and the error %v, want %d", limit, len(splits), err, want)
+		}
+	}
 }
