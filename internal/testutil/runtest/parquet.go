@@ -5,6 +5,7 @@ import (
 	"cmp"
 	"encoding/base64"
 	"math/rand/v2"
+	"runtime/debug"
 	"testing"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -21,6 +22,8 @@ const LargeRows = 220_000
 // LargeParquet returns a file of 11 row groups that is just large enough to be read in four parts.
 // The column id counts from 0, at ascends with it, and word has ten values.
 func LargeParquet(t testing.TB) []byte {
+	// An earlier job may have left a memory limit that allows fewer parts.
+	debug.SetMemoryLimit(max(1<<30, debug.SetMemoryLimit(-1)))
 	const groupRows = LargeRows / 11
 	schema := arrow.NewSchema([]arrow.Field{{Name: "id", Type: types.Int64}, {Name: "at", Type: types.TimestampTZ},
 		{Name: "word", Type: types.String}, {Name: "padding", Type: types.String}}, nil)
