@@ -20,12 +20,13 @@ type collector struct {
 	bytes  int64
 }
 
-// newCollector returns a collector for the given number of receiving lanes.
-func newCollector(lanes int) collector {
+// newCollector returns a collector for the given number of receiving lanes, which collects about
+// maxBytes at most.
+func newCollector(lanes int, maxBytes int64) collector {
 	if lanes <= 1 { // Nothing is divided.
 		return collector{}
 	}
-	return collector{pieces: min(lanes, maxPieces)}
+	return collector{pieces: min(lanes, maxPieces, max(1, int(maxBytes/pieceBytes)))}
 }
 
 // accepts reports whether b can be joined with the collected batches.

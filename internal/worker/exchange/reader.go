@@ -217,7 +217,7 @@ func (r *reader) deliver(ctx context.Context) error {
 		}
 		receivers[to] = &receiver{localLanes: lanes}
 		if r.x.input(to).Hold != Never {
-			receivers[to].collector = newCollector(len(lanes.inboxes))
+			receivers[to].collector = newCollector(len(lanes.inboxes), r.x.cfg.Memory)
 		}
 	}
 	for {

@@ -78,7 +78,8 @@ func (x *Exchange) NewSender(stage, input int, p Producer) (*Sender, error) {
 		}
 	}
 	if in.Hold != Never {
-		s.collector = newCollector(receivers)
+		// A queue takes one piece of any size, so the inboxes may hold a whole batch of each sender.
+		s.collector = newCollector(receivers, x.cfg.Memory/int64(len(x.cfg.Stages[in.Feed.Stage].Lanes)))
 	}
 	if in.NewCombiner != nil && (s.out != nil || (in.Hold == UntilBarrier && receivers > 1)) {
 		if x.busySenders[to] == nil {

@@ -81,6 +81,18 @@ func TestBatchSizeDoesNotDependOnTheLanes(t *testing.T) {
 	}
 }
 
+func TestLittleMemoryMakesSmallerBatches(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := layout{groups: 1, lanes: 32, stages: 1, memory: 32 * pieceBytes}.start(t)
+		for first := 0; first < pieceRows; first += 100 {
+			must(t, n.senders[1][0][0].Send(distinctRows(first, 100, 0)))
+		}
+		if n.drain(0) == 0 {
+			t.Error("the sender holds more than its lane's share of the memory")
+		}
+	})
+}
+
 // Held rows keep their order, and a row is behind the watermark on arrival only if it was when it was sent.
 func TestHeldRowsAreAsLateAsTheyWere(t *testing.T) {
 	for seed := range uint64(20) {
