@@ -35,7 +35,7 @@ bench-python: .tools/bytewax/installed build ## compare a process function in Py
 bench-flink: bin/flink ## compare with Apache Flink: make bench-flink QUERIES=flights,q4 EVENTS=5M; needs Java 17 and Maven
 	$(GO) run ./bench/peers/flink $(if $(QUERIES),-queries $(QUERIES)) $(if $(EVENTS),-events $(EVENTS)) $(ARGS)
 
-bench-report: bench-programs ## measure the figures of docs/PERFORMANCE.md (45 minutes): make bench-report ONLY=flink,tpch
+bench-report: bench-programs ## measure the figures of docs/PERFORMANCE.md (an hour): make bench-report ONLY=flink,tpch
 	$(GO) run ./bench/cmd/report measure -only "$(ONLY)" $(ARGS)
 	$(GO) run ./bench/cmd/report draw
 

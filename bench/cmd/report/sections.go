@@ -17,7 +17,7 @@ const (
 // onRequest lists the sections that take too long to run unless they are named.
 var onRequest = []string{"iceberg", "edits", "checkpoints"}
 
-// sections are sized so that a default run takes about 45 minutes on two cores.
+// sections are sized so that a default run takes about an hour on two cores.
 var sections = []section{
 	{"flink-heavy", flink + "-queries flights,routes,q4,q7,q9,q16,q18,q19,q20 -events 1M " +
 		"-flights .tools/flights-3m.parquet", "-events 100k"},
