@@ -54,6 +54,17 @@ func (w *readWindow) full() bool {
 	return w.read >= w.size
 }
 
+// blocks reports whether a lane must stop reading, given the last barrier that it has passed. A barrier
+// reaches the lanes some time after its trigger, and the next window's rows must not precede it.
+func (w *readWindow) blocks(passed uint64) bool {
+	if w == nil {
+		return false
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.read >= w.size || w.snapshot > passed
+}
+
 // trigger opens the next window.
 func (w *readWindow) trigger(snapshot uint64) {
 	if w == nil {

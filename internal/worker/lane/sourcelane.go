@@ -136,7 +136,7 @@ func (l *sourceLane) run(ctx context.Context) (err error) {
 		// Pause at the end of input, under backpressure, and during a hold.
 		now := l.clock.Now()
 		s, watermark := l.next(now)
-		full := l.blocked() || l.progress.window.full() // the window does not cut a transaction short
+		full := l.blocked() || l.progress.window.blocks(uint64(last)) // the window does not cut a transaction short
 		over := s == nil && l.over() && !l.replaying()
 		if over || full || l.snapshots.hold.Load() {
 			if over {
