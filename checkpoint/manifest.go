@@ -17,7 +17,7 @@ import (
 // Format is the format of the manifests that this package writes. It stands for everything that a
 // manifest contains or refers to, such as plans, positions and state. Raise it for any change that
 // the previous release would misread.
-const Format = 18
+const Format = 19
 
 // oldestFormat is the lowest format that this package reads. Builds before 0.1 wrote the lower ones.
 const oldestFormat = 16
