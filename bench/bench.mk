@@ -21,8 +21,8 @@ bin/base/%:
 bench-pebble: ## compare state access with Pebble: make bench-pebble ARGS="--quick --only read"
 	cd bench/peers/pebble && $(GO) run . $(ARGS)
 
-bench-dbsp: bin/bench-dbsp build ## compare with Feldera's DBSP: make bench-dbsp ARGS="--only top"; needs Rust 1.95
-	bin/sabot-bench dbsp $(ARGS)
+bench-dbsp: bin/bench-dbsp build duckdb ## compare with Feldera's DBSP: make bench-dbsp ARGS="--only top"; needs Rust 1.95
+	bin/sabot-bench dbsp --duckdb .tools/duckdb $(ARGS)
 
 bench-python: .tools/bytewax/installed build ## compare a process function in Python with Bytewax; needs Linux and Python
 	.tools/bytewax/bin/python bench/peers/python/compare.py bin/sabot $(ARGS)
@@ -32,7 +32,7 @@ bench-python: .tools/bytewax/installed build ## compare a process function in Py
 	$(@D)/bin/pip install -q --disable-pip-version-check bytewax==0.21.1
 	@touch $@
 
-bench-flink: bin/flink ## compare with Apache Flink: make bench-flink QUERIES=flights,q4 EVENTS=5M; needs Java 17 and Maven
+bench-flink: bin/flink build ## compare with Apache Flink: make bench-flink QUERIES=q4,q19 EVENTS=5M; needs Java 17 and Maven
 	$(GO) run ./bench/peers/flink $(if $(QUERIES),-queries $(QUERIES)) $(if $(EVENTS),-events $(EVENTS)) $(ARGS)
 
 bench-report: bench-programs ## measure the figures of docs/PERFORMANCE.md (an hour): make bench-report ONLY=flink,tpch
@@ -42,16 +42,11 @@ bench-report: bench-programs ## measure the figures of docs/PERFORMANCE.md (an h
 bench-page: ## update the tables and charts of docs/PERFORMANCE.md from bench/results.jsonl
 	$(GO) run ./bench/cmd/report draw
 
-bench-programs: bin/flink bin/bench-dbsp .tools/flights-3m.parquet duckdb tpch minio ## build and install what bench-report runs
-	$(GO) build -o bin/ ./cmd/sabot ./bench/cmd/sabot-bench ./examples/flights ./examples/routes ./examples/nexmark
+bench-programs: bin/flink bin/bench-dbsp duckdb tpch minio ## build and install what bench-report runs
+	$(GO) build -o bin/ ./cmd/sabot ./bench/cmd/sabot-bench
 	$(GO) build -o bin/bench-flink ./bench/peers/flink
 	$(GO) test -vet=off -c -o bin/bench-fanout ./test/engine/fanout
 	cd bench/peers/pebble && $(GO) build -o ../../../bin/bench-pebble .
-
-.tools/flights-3m.parquet:
-	@mkdir -p .tools
-	cd .tools && archive=$$(npm pack --silent vega-datasets@3.2.1) && \
-		tar -xzf $$archive --strip-components=2 package/data/flights-3m.parquet && rm $$archive
 
 # The first build takes about 20 minutes of CPU time.
 CARGO_TARGET_DIR ?= $(CURDIR)/.tools/dbsp

@@ -23,7 +23,7 @@ func charts(all results) []chart {
 	}
 	return []chart{
 		{"flink", "Throughput per CPU second, relative to Apache Flink",
-			"Nexmark queries and two example jobs, on one core. Higher is better.",
+			"Nexmark queries in SQL, on one core. Higher is better.",
 			"Flink", sorted(all.All("flink", `\w+`))},
 		{"tpch", "Speed of one-off queries, relative to DuckDB",
 			"TPC-H from Parquet, by CPU time, on one thread. Higher is better.",

@@ -9,7 +9,7 @@ type section struct {
 }
 
 const (
-	flink   = "bin/bench-flink -json -runs 1 "
+	flink   = "bin/bench-flink -json "
 	tpch    = "bin/sabot-bench tpch --json --duckdb .tools/duckdb "
 	cluster = "bin/sabot-bench cluster --json "
 )
@@ -19,16 +19,12 @@ var onRequest = []string{"iceberg", "edits", "checkpoints"}
 
 // sections are sized so that a default run takes about an hour on two cores.
 var sections = []section{
-	{"flink-heavy", flink + "-queries flights,routes,q4,q7,q9,q16,q18,q19,q20 -events 1M " +
-		"-flights .tools/flights-3m.parquet", "-events 100k"},
-	{"flink-light", flink + "-queries q10,q22,q21,q0,q1,q13,q5,q11,q12,q15,q17 -events 2M", "-events 100k"},
-	// With fewer events, the variance of Flink's start would hide the time of these queries.
-	{"flink-selective", flink + "-queries q2,q3,q8,q14 -events 10M", "-events 100k"},
-	// q23 writes several wide rows for each event.
-	{"flink-q23", flink + "-queries q23 -events 250k", "-events 100k"},
-	{"tpch", tpch + "--scale 1 --no-views", "--scale 0.01"},
+	// Each job takes Sabot at least five seconds.
+	{"flink-heavy", flink + "-queries q18,q19,q20 -events 4M", "-events 100k"},
+	{"flink-light", flink + "-queries q1,q4,q14,q21 -events 14M", "-events 100k"},
+	{"tpch", tpch + "--scale 1 --no-views --runs 3", "--scale 0.01"},
 	{"views", tpch + "--scale 0.25 --no-once", "--scale 0.01"},
-	{"dbsp", "bin/sabot-bench dbsp --json --events 2M --runs 1", "--events 10k"},
+	{"dbsp", "bin/sabot-bench dbsp --json --duckdb .tools/duckdb --events 2M", "--events 10k"},
 	{"cliffs", "bin/sabot-bench cliffs --json --duckdb .tools/duckdb", "--rows 10k"},
 	{"nested", "bin/sabot-bench nested --json --duckdb .tools/duckdb", "--events 10000"},
 	// For latency, --quick only reduces the number of rounds to three.

@@ -27,13 +27,14 @@ import (
 
 // Application measures how much an edit or a migration delays the readers of an unrelated view.
 type Application struct {
-	Postgres string `required:"" help:"URL of a PostgreSQL server with wal_level = logical. It gets a temporary database." placeholder:"URL"`
-	Rows     int    `default:"3000000" help:"Rows of the tables that the views read."`
-	Views    int    `default:"20" help:"Number of views."`
-	Rate     int    `default:"50" help:"Transactions per second."`
-	Reads    int    `help:"Instead of edits, measure this many warm reads of each kind. PostgreSQL must run on this machine." placeholder:"N"`
-	Profile  string `help:"File for the CPU profile of the server of --reads."`
-	JSON     bool   `help:"Print the figures as JSON."`
+	Postgres string        `required:"" help:"URL of a PostgreSQL server with wal_level = logical. It gets a temporary database." placeholder:"URL"`
+	Rows     int           `default:"3000000" help:"Rows of the tables that the views read."`
+	Views    int           `default:"20" help:"Number of views."`
+	Rate     int           `default:"50" help:"Transactions per second."`
+	Reads    int           `help:"Instead of edits, measure this many warm reads of each kind. PostgreSQL must run on this machine." placeholder:"N"`
+	Refresh  time.Duration `help:"Instead of edits, compare with a REFRESH at this interval. PostgreSQL must run on this machine." placeholder:"DURATION"`
+	Profile  string        `help:"File for the CPU profile of the server of --reads."`
+	JSON     bool          `help:"Print the figures as JSON."`
 }
 
 // The parameter is the number of orders. No view reads orders.channel or visits at first.
@@ -114,6 +115,9 @@ func (o Application) Bench(ctx context.Context, program []string, w io.Writer) (
 	}
 	if o.Reads > 0 {
 		return errors.Join(a.measureReads(ctx, folder, program, w), a.verify(ctx))
+	}
+	if o.Refresh > 0 {
+		return errors.Join(a.measureRefreshes(ctx, w), a.verify(ctx))
 	}
 	for _, op := range a.operations() {
 		if err := a.measure(ctx, w, op); err != nil {

@@ -2,8 +2,9 @@
 //
 // The Cargo project in this folder has a handwritten circuit for each view. Both engines read the
 // same files of Debezium events, and must end with the same rows. Each runs in a process of its own
-// with one worker, and is measured from start to exit. Sabot checkpoints to a folder every second,
-// and skips redelivered events by their log positions. DBSP does neither.
+// with one worker, and is measured from start to exit. Sabot checkpoints to a folder, and skips
+// redelivered events by their log positions. DBSP does neither. As a lower bound, DuckDB computes only
+// the final rows.
 package dbsp
 
 import (
@@ -31,6 +32,7 @@ type Options struct {
 	Only   string       `enum:",join,top" default:"" help:"The only view to measure: join or top."`
 	Sabot  string       `default:"bin/sabot" help:"Path of the sabot program."`
 	DBSP   string       `name:"dbsp" default:"bin/bench-dbsp" help:"Path of the program with DBSP's circuits."`
+	DuckDB string       `name:"duckdb" default:"duckdb" env:"SABOT_DUCKDB" help:"Path of the DuckDB program."`
 	Dir    string       `help:"Folder in which the events and the jobs are kept (default: a temporary folder)."`
 	JSON   bool         `help:"Print the figures as JSON."`
 }
@@ -65,7 +67,7 @@ func Bench(ctx context.Context, o Options, w io.Writer) (err error) {
 			continue
 		}
 		script := fmt.Sprintf("%sCREATE MATERIALIZED VIEW result AS %s;\n", tables, v.query)
-		if err := o.compare(ctx, v.name, script, w); err != nil {
+		if err := o.compare(ctx, v.name, script, v.query, w); err != nil {
 			return fmt.Errorf("%s: %w", v.name, err)
 		}
 	}
@@ -81,8 +83,8 @@ func (r *runs) add(u process.Usage) {
 }
 
 // compare measures one view.
-func (o Options) compare(ctx context.Context, view, script string, w io.Writer) error {
-	var ours runs
+func (o Options) compare(ctx context.Context, view, script, query string, w io.Writer) error {
+	var ours, once runs
 	theirs := make([]runs, len(o.Steps))
 	for range o.Runs {
 		got, u, err := o.runSabot(ctx, view, script)
@@ -90,18 +92,29 @@ func (o Options) compare(ctx context.Context, view, script string, w io.Writer) 
 			return err
 		}
 		ours.add(u)
+		want, u, err := o.runDuckDB(ctx, query)
+		if err != nil {
+			return err
+		}
+		if err := sameRows(got, want, "DuckDB"); err != nil {
+			return err
+		}
+		once.add(u)
 		for i, step := range o.Steps {
 			want, u, err := process.Measure(exec.CommandContext(ctx, o.DBSP, view, o.Dir, strconv.Itoa(step)))
 			if err != nil {
 				return fmt.Errorf("%w (make bin/bench-dbsp builds it)", err)
 			}
-			if err := sameRows(got, string(want)); err != nil {
+			if err := sameRows(got, string(want), "DBSP"); err != nil {
 				return err
 			}
 			theirs[i].add(u)
 		}
 	}
-	errs := []error{report.Print(w, o.JSON, view+": peak RSS", "MiB", report.Median(ours.mebibytes))}
+	errs := []error{
+		report.Print(w, o.JSON, view+": peak RSS", "MiB", report.Median(ours.mebibytes)),
+		report.Compare(w, o.JSON, view+", DuckDB: CPU time", report.Median(ours.cpu), report.Median(once.cpu)),
+	}
 	for i, step := range o.Steps {
 		name := fmt.Sprintf("%s, steps of %d", view, step)
 		errs = append(errs,
@@ -128,15 +141,34 @@ func (o Options) runSabot(ctx context.Context, job, script string) (rows string,
 	return rows, u, err
 }
 
+// latestRows defines a view of DuckDB, given a table's name, its file and the columns that the queries read.
+const latestRows = `CREATE VIEW %s AS SELECT unnest(latest) FROM (
+  SELECT arg_max_null("after", source.lsn) AS latest
+  FROM read_json('%s', format = 'newline_delimited',
+    columns = {'before': 'struct(id bigint)', 'after': 'struct(id bigint, %s)', 'source': 'struct(lsn bigint)'})
+  GROUP BY coalesce("after".id, "before".id)) WHERE latest IS NOT NULL;`
+
+// runDuckDB runs a query over the last version of each row. Its results are as for runSabot.
+func (o Options) runDuckDB(ctx context.Context, query string) (rows string, u process.Usage, err error) {
+	script := "SET threads = 1;"
+	for name, columns := range map[string]string{
+		"orders": "customer bigint, product bigint, cents bigint", "customers": "region text", "products": "category text",
+	} {
+		script += fmt.Sprintf(latestRows, name, filepath.Join(o.Dir, name+".jsonl"), columns)
+	}
+	csv, u, err := process.Measure(exec.CommandContext(ctx, o.DuckDB, "-list", "-separator", ",", "-noheader", "-c", script+query))
+	return string(csv), u, err
+}
+
 // sameRows returns an error unless both strings have the same lines, in any order, and at least one.
-func sameRows(sabot, dbsp string) error {
-	a, b := slices.Sorted(strings.Lines(sabot)), slices.Sorted(strings.Lines(dbsp))
+func sameRows(sabot, other, engine string) error {
+	a, b := slices.Sorted(strings.Lines(sabot)), slices.Sorted(strings.Lines(other))
 	if len(a) != len(b) || len(a) == 0 {
-		return fmt.Errorf("the view has %d rows in Sabot, and %d in DBSP", len(a), len(b))
+		return fmt.Errorf("the view has %d rows in Sabot, and %d in %s", len(a), len(b), engine)
 	}
 	for i := range a {
 		if a[i] != b[i] {
-			return fmt.Errorf("the view has the row %q in Sabot, but %q in DBSP", a[i], b[i])
+			return fmt.Errorf("the view has the row %q in Sabot, but %q in %s", a[i], b[i], engine)
 		}
 	}
 	return nil

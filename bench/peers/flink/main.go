@@ -1,11 +1,13 @@
-// Command flink runs the same jobs alternately on Sabot and Apache Flink, and compares their CPU
+// Command flink runs the same SQL jobs alternately on Sabot and Apache Flink, and compares their CPU
 // time:
 //
-//	make bench-flink QUERIES=flights,q4,q5 EVENTS=5M
+//	make bench-flink QUERIES=q4,q5 EVENTS=5M
 //
-// Both checkpoint every second and publish Parquet files exactly once. Sabot is timed from process
-// start to exit. Flink is timed in a warm JVM, excluding JIT compilation and the fixed cost of
-// starting and stopping a job.
+// Both publish Parquet files exactly once. Flink checkpoints every 16 seconds, which is Sabot's
+// longest interval for a backlog.
+//
+// Sabot is timed from process start to exit. Flink is timed in a warm JVM, excluding JIT compilation
+// and the fixed cost of starting and stopping a job.
 //
 // CPU time is compared because elapsed time depends on what else the machine does. Where a choice
 // had to be made, it favors Flink: warming up matters little to a job that runs for months.
@@ -27,7 +29,6 @@ import (
 type options struct {
 	queries string
 	events  amount.Count
-	flights string
 	dir     string
 	core    int
 	runs    int
@@ -38,10 +39,8 @@ type options struct {
 func main() {
 	var o options
 	flag.StringVar(&o.queries, "queries", "",
-		"jobs to run: flights, routes, q0 to q23, pattern, pattern_relative (default: all)")
+		"jobs to run: q0 to q23, pattern, pattern_relative (default: all)")
 	flag.TextVar(&o.events, "events", amount.Count(2e6), "number of Nexmark events, such as 500k or 5M")
-	flag.StringVar(&o.flights, "flights", os.Getenv("SABOT_FLIGHTS_3M"),
-		"Parquet file of flights (default: $SABOT_FLIGHTS_3M)")
 	flag.StringVar(&o.dir, "dir", "out/bench-flink", "folder for cached input and results")
 	flag.IntVar(&o.core, "core", runtime.NumCPU()-1, "CPU to pin both systems to, using taskset; -1: any")
 	flag.IntVar(&o.runs, "runs", 3, "runs per job and system; the median is reported")

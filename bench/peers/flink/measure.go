@@ -42,9 +42,15 @@ func (o options) measure(ctx context.Context, flink *jvm, j job, work string) (r
 		return r, err
 	}
 	r.jit = first.JIT
+	if _, err := o.sabot(ctx, j.name, j.warm.path, at("sabot", 0)); err != nil {
+		return r, err
+	}
+	if r.rows, err = compare(j, filepath.Join(at("sabot", 0), "out"), filepath.Join(at("flink", 0), "out")); err != nil {
+		return r, err
+	}
 	var ours, theirs, starts []float64
 	for i := 1; i <= o.runs; i++ {
-		cpu, err := o.sabot(ctx, j, at("sabot", i))
+		cpu, err := o.sabot(ctx, j.name, j.input.path, at("sabot", i))
 		if err != nil {
 			return r, err
 		}
@@ -58,9 +64,8 @@ func (o options) measure(ctx context.Context, flink *jvm, j job, work string) (r
 			return r, err
 		}
 		starts = append(starts, f.CPU-f.JIT)
-		if i > 1 { // only the first run's output is compared
-			_ = os.RemoveAll(at("sabot", i)) // only to save space
-			_ = os.RemoveAll(at("flink", i))
+		if err := os.RemoveAll(work); err != nil {
+			return r, err
 		}
 	}
 	r.sabot = report.Median(ours)
@@ -68,8 +73,7 @@ func (o options) measure(ctx context.Context, flink *jvm, j job, work string) (r
 	whole, few := report.Median(theirs), report.Median(starts)
 	r.flink = (whole - few) / float64(j.input.rows-j.few.rows) * float64(j.input.rows)
 	r.start = whole - r.flink
-	r.rows, err = compare(j, filepath.Join(at("sabot", 1), "out"), filepath.Join(at("flink", 1), "out"))
-	return r, err
+	return r, nil
 }
 
 // maxCompared is the largest result to compare, in bytes of Parquet. Comparing more would take
@@ -88,7 +92,7 @@ func compare(j job, ours, theirs string) (int, error) {
 		j.name == "q12": // the windows follow the clock
 		return 0, nil
 	}
-	if j.name == "flights" || j.name == "routes" || isPattern(j.name) {
+	if isPattern(j.name) {
 		return compareLines(ours, theirs)
 	}
 	a, err := nexmark.Published(j.name, ours)

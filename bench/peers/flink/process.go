@@ -31,17 +31,17 @@ func (o options) command(ctx context.Context, program string, args ...string) *e
 }
 
 // sabot runs a job in a child process and returns its CPU time in seconds.
-func (o options) sabot(ctx context.Context, j job, work string) (float64, error) {
-	args := append([]string{"--output", filepath.Join(work, "out")}, j.flags...)
-	if isPattern(j.name) {
-		script, err := writeScript(j, work)
-		if err != nil {
-			return 0, err
-		}
-		args = []string{"run", script}
+func (o options) sabot(ctx context.Context, name, events, work string) (float64, error) {
+	text, err := script(name)
+	if err != nil {
+		return 0, err
 	}
-	args = append(args, "--bucket", filepath.Join(work, "bucket"), "--checkpoint", "1s")
-	cmd := o.command(ctx, j.program, args...)
+	text = strings.NewReplacer("${events}", events, "${output}", filepath.Join(work, "out")).Replace(text)
+	path := filepath.Join(work, "job.sql")
+	if err := errors.Join(os.MkdirAll(work, 0o777), os.WriteFile(path, []byte(text), 0o644)); err != nil {
+		return 0, err
+	}
+	cmd := o.command(ctx, "bin/sabot", "run", path, "--bucket", filepath.Join(work, "bucket"))
 	cmd.Env = append(os.Environ(), "GOMAXPROCS=1")
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return 0, fmt.Errorf("run it on Sabot: %w\n%s", err, out)

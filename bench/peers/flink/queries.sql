@@ -1,11 +1,6 @@
 -- The jobs that Flink runs, with the columns that the examples give their results.
 -- BY names columns whose values are folders.
 
--- flights
-SELECT origin, window_start, window_end, count(*) AS flights, avg(CAST(delay AS DOUBLE)) AS avg_delay, max(delay) AS max_delay
-FROM TUMBLE(TABLE flights, DESCRIPTOR(`date`), INTERVAL '1' HOUR)
-GROUP BY origin, window_start, window_end;
-
 -- q0
 SELECT auction, bidder, price, `dateTime`, extra FROM bid;
 

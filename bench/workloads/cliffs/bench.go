@@ -66,6 +66,8 @@ var cliffs = []cliff{
 	{"backfill", (*benchmark).backfill},
 	{"backfill_join", backfillJoin(true)},
 	{"backfill_keyless", backfillJoin(false)},
+	{"rollup", buildOverQuery("city")},
+	{"facts", buildOverQuery("city, store")},
 	{"keys", (*benchmark).keys},
 	{"clock", (*benchmark).clock},
 	{"lookup", (*benchmark).lookup},

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"strings"
 
 	"github.com/sabot-stream/sabot/bench/harness/process"
@@ -37,6 +38,37 @@ func backfillJoin(withKey bool) func(*benchmark, context.Context) error {
 			}
 		}
 		return b.build(ctx, tables, query)
+	}
+}
+
+// buildOverQuery compares the CPU time of building a view of a join with that of running its query once, on
+// one thread. Grouping by a column of the orders rules out eager aggregation.
+func buildOverQuery(groups string) func(*benchmark, context.Context) error {
+	query := fmt.Sprintf("SELECT %s, count(*) AS n, sum(cents) AS cents "+
+		"FROM orders JOIN customers ON customers.id = customer GROUP BY %[1]s", groups)
+	const files = "CREATE VIEW orders AS SELECT * FROM 'in/orders/*.parquet';" +
+		"CREATE VIEW customers AS SELECT * FROM 'in/customers/*.parquet';"
+	return func(b *benchmark, ctx context.Context) error {
+		tables := shop(3*b.large, query)
+		for i := range tables {
+			tables[i].appendOnly = true
+		}
+		tables[0].columns = strings.Replace(tables[0].columns, " PRIMARY KEY", "", 1)
+		return b.withJob(ctx, tables, []string{query}, func(j *job) error {
+			build, err := j.start(ctx, "--until-idle")
+			if err != nil {
+				return err
+			}
+			once := j.sabot(ctx, "sql", "-c", files+query)
+			build.Env = append(os.Environ(), "GOMAXPROCS=1")
+			once.Env = build.Env
+			_, built, errBuild := process.Measure(build)
+			_, queried, errQuery := process.Measure(once)
+			if err := errors.Join(errBuild, errQuery); err != nil {
+				return err
+			}
+			return b.printRatio("CPU time", "s", built.CPU, queried.CPU)
+		})
 	}
 }
 

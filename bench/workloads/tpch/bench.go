@@ -25,6 +25,7 @@ type Options struct {
 	Scale   float64 `default:"1" help:"Scale factor. Views need several GiB of memory at scale 1."`
 	Only    []int   `help:"Numbers of the queries to run; all by default."`
 	Once    bool    `default:"true" negatable:"" help:"Measure one-off queries over Parquet files."`
+	Runs    int     `default:"1" help:"Number of runs of each one-off query, of which the median counts."`
 	Views   bool    `default:"true" negatable:"" help:"Measure materialized views over tables in memory."`
 	Tools   string  `default:".tools/tpch" env:"SABOT_TPCH" help:"Folder in which make tpch has installed the generator and the queries."`
 	DuckDB  string  `name:"duckdb" default:"duckdb" env:"SABOT_DUCKDB" help:"Path of the DuckDB program."`
@@ -98,25 +99,39 @@ func (b *benchmark) once(ctx context.Context) error {
 	var ratios []float64
 	var peak int64
 	for _, q := range b.Queries {
-		want, theirs, err := duck(ctx, b.DuckDB, b.define("view")+q.Text)
-		if err != nil {
-			return err
-		}
-		var got []measurement
-		ours, err := process.Spawn(ctx, b.program, request{suite{b.Data, []query{q}}, false, b.Profile}, &got)
-		if err == nil {
-			err = compare(got[0].Rows, want[0], true)
-		}
+		ours, theirs, rss, err := b.measureOnce(ctx, q)
 		if err != nil {
 			return fmt.Errorf("query %d: %w", q.Number, err)
 		}
-		ratios, peak = append(ratios, ours/theirs), max(peak, got[0].Peak)
+		ratios, peak = append(ratios, ours/theirs), max(peak, rss)
 		b.err = errors.Join(b.err, report.Compare(b.w, b.JSON, fmt.Sprintf("Q%d once", q.Number), ours, theirs))
-		b.print(fmt.Sprintf("Q%d once: peak RSS", q.Number), "MiB", float64(got[0].Peak>>20))
+		b.print(fmt.Sprintf("Q%d once: peak RSS", q.Number), "MiB", float64(rss>>20))
 	}
 	b.print("once, geometric mean", "times DuckDB", geometricMean(ratios))
 	b.print("once, most memory", "MiB", float64(peak>>20))
 	return nil
+}
+
+// measureOnce returns the median CPU seconds of a one-off query in both engines, and Sabot's peak bytes.
+func (b *benchmark) measureOnce(ctx context.Context, q query) (sabot, duckDB float64, peak int64, _ error) {
+	var ours, theirs []float64
+	for range max(1, b.Runs) {
+		want, cpu, err := duck(ctx, b.DuckDB, b.define("view")+q.Text)
+		if err != nil {
+			return 0, 0, 0, err
+		}
+		theirs = append(theirs, cpu)
+		var got []measurement
+		cpu, err = process.Spawn(ctx, b.program, request{suite{b.Data, []query{q}}, false, b.Profile}, &got)
+		if err == nil {
+			err = compare(got[0].Rows, want[0], true)
+		}
+		if err != nil {
+			return 0, 0, 0, err
+		}
+		ours, peak = append(ours, cpu), max(peak, got[0].Peak)
+	}
+	return report.Median(ours), report.Median(theirs), peak, nil
 }
 
 // views builds and changes one view after the other, in one process.

@@ -35,8 +35,7 @@ public final class Main {
         Processor before = Processor.now();
         var env = StreamExecutionEnvironment.createLocalEnvironment(configuration(work));
         String output = work.resolve("out").toString();
-        JobExecutionResult result = name.equals("routes") ? Routes.run(env, input, output)
-                : Query.run(StreamTableEnvironment.create(env), name, input, output);
+        JobExecutionResult result = Query.run(StreamTableEnvironment.create(env), name, input, output);
         Processor spent = Processor.now().since(before);
         System.out.printf(Locale.ROOT, "{\"cpu\": %.3f, \"jit\": %.3f, \"wall\": %.3f}%n", spent.all(), spent.compilers(),
                 result.getNetRuntime() / 1e3);
@@ -48,7 +47,7 @@ public final class Main {
         c.setString("pipeline.object-reuse", "true");
         c.setString("restart-strategy.type", "none"); // a failed run must not count as a slow one
         c.setString("state.backend.type", "hashmap"); // the faster one while state fits in memory
-        c.setString("execution.checkpointing.interval", "1 s");
+        c.setString("execution.checkpointing.interval", "16 s");
         c.setString("execution.checkpointing.mode", "EXACTLY_ONCE");
         c.setString("execution.checkpointing.dir", work.resolve("checkpoints").toUri().toString());
         c.setString("taskmanager.memory.managed.size", "256m");

@@ -16,12 +16,7 @@ final class Query {
         if (!query.find()) {
             throw new IllegalArgumentException(file + " has no query " + name);
         }
-        if (name.equals("flights")) {
-            source(tables, "flights", input, "`date`", "1' MINUTE",
-                    "`date` TIMESTAMP(3), delay BIGINT, distance BIGINT, origin STRING, destination STRING");
-        } else {
-            events(tables, input);
-        }
+        events(tables, input);
         var to = TableDescriptor.forConnector(ChangesFactory.NAME).option(ChangesFactory.PATH, output);
         if (query.group(2) != null) { // only Flink's own connector has folders by value
             to = TableDescriptor.forConnector("filesystem").option("path", output).format("parquet")
