@@ -104,8 +104,10 @@ func (Kind) Exported(n *operator.Node, columns, _ []string) (_ objstate.Spec, _ 
 type arrangedRows struct {
 	codec    *rowstore.Codec
 	columnOf []int // by stored column: its index among the reader's, or -1
-	at       []int // the same, for the columns of a builder from first on
-	first    int
+
+	decode func(row []byte) error // appends to the columns of out from first on
+	out    *batch.Builder
+	first  int
 }
 
 // Copies implements operator.StoredRows.
@@ -138,13 +140,14 @@ func (*arrangedRows) Invalid(row objstate.StoredRow, keyBytes int) ([]batch.Inva
 
 // AppendTo implements operator.StoredRows.
 func (r *arrangedRows) AppendTo(out *batch.Builder, first int, row objstate.StoredRow, keyBytes int) error {
-	if r.at == nil || r.first != first {
-		r.at, r.first = slices.Clone(r.columnOf), first
+	if r.out != out || r.first != first {
+		at := slices.Clone(r.columnOf)
 		for i, column := range r.columnOf {
 			if column >= 0 {
-				r.at[i] = first + column
+				at[i] = first + column
 			}
 		}
+		r.decode, r.out, r.first = r.codec.Decoder(out, at), out, first
 	}
-	return r.codec.Decode(row.Suffix(keyBytes), out, r.at)
+	return r.decode(row.Suffix(keyBytes))
 }

@@ -1,6 +1,7 @@
 package arrange
 
 import (
+	"bytes"
 	"errors"
 	"slices"
 
@@ -74,12 +75,19 @@ type join struct {
 	out      operator.Collector
 	causes   []int32
 	selected []int32
+	// Adjacent rows with the same matches form a group, which is looked up and decoded once. Facts that
+	// are indexed by the join's key arrive like that.
+	leaders []int32 // the first row of each group
+	starts  []int   // where each group begins in selected, and where the last one ends
+	group   []int32 // the rows of the current one
 
 	// Each buffered result has a row of the batch, a sign, and the columns that the join adds or replaces.
 	rows           []int32
 	signs          []int8
 	hasRetractions bool
 	added          *batch.Builder
+	addedAt        []int32 // the row of added for each result
+	addedBytes     int64   // of the strings in these rows
 }
 
 // Batch implements Operator.
@@ -92,18 +100,41 @@ func (j *join) Batch(_ int, b *batch.Batch, out operator.Collector) error {
 	if err := j.open(needsStep); err != nil {
 		return err
 	}
-	for rows := range j.versions.Steps(j.selected) {
+	j.findGroups()
+	starts := j.starts
+	for rows := range j.versions.Steps(j.leaders) {
 		for _, row := range rows {
 			j.want(row)
 		}
 		j.prefetch(b.Hashes, b.Keys, emitsPairs(j.spec.How))
 		for _, row := range rows {
+			j.group, starts = j.selected[starts[0]:starts[1]], starts[1:]
 			if err := j.joinRow(row); err != nil {
 				return err
 			}
 		}
 	}
 	return j.flush()
+}
+
+// findGroups sets leaders and starts.
+func (j *join) findGroups() {
+	j.leaders, j.starts = j.leaders[:0], j.starts[:0]
+	for i, row := range j.selected {
+		if i == 0 || !j.joinAlike(j.selected[i-1], row) {
+			j.leaders, j.starts = append(j.leaders, row), append(j.starts, i)
+		}
+	}
+	j.starts = append(j.starts, len(j.selected))
+}
+
+// joinAlike reports whether the join adds the same columns and signs to two rows of the batch.
+func (j *join) joinAlike(x, y int32) bool {
+	b := j.in
+	return b.Hashes[x] == b.Hashes[y] && j.causes[x] == j.causes[y] &&
+		operator.SignAt(b.Signs, x) == operator.SignAt(b.Signs, y) &&
+		bytes.Equal(b.Keys.At(int(x)), b.Keys.At(int(y))) &&
+		b.Cols[carriedAt].IsNull(int(x)) && b.Cols[carriedAt].IsNull(int(y))
 }
 
 // versionFor returns the rows of the dimension with which a row of the batch is joined; see the package comment.
@@ -130,7 +161,7 @@ func (j *join) want(row int32) {
 	}
 }
 
-// joinRow buffers the results for a row of the batch.
+// joinRow buffers the results for the current group, which row leads.
 func (j *join) joinRow(row int32) error {
 	v, isNull := j.versionFor(row), j.hasNull(j.keys.At(int(row)))
 	if emitsPairs(j.spec.How) && !isNull {
@@ -160,38 +191,58 @@ func (j *join) joinRow(row int32) error {
 	return j.add(row, nil, alone(v))
 }
 
-// add buffers copies of a row of the batch with a stored row, or with nulls if that is nil. If their number is
-// negative, it retracts them.
-func (j *join) add(row int32, stored *objstate.StoredRow, copies int64) (err error) {
-	cause, sign := j.causes[row], signOf(copies)*int8(operator.SignAt(j.in.Signs, row))
-	if int(cause) == j.spec.Position {
-		cause = causeChange
-	}
+// add buffers copies of each row of the current group with a stored row, or with nulls if that is nil. If
+// their number is negative, it retracts them.
+func (j *join) add(leader int32, stored *objstate.StoredRow, copies int64) error {
+	sign := signOf(copies) * int8(operator.SignAt(j.in.Signs, leader))
+	at, width := -1, 0
 	for range max(copies, -copies) {
-		var invalid []batch.Invalid
-		if stored == nil {
-			for i := range j.columns {
-				j.added.AppendNull(ownColumns + i)
+		for _, row := range j.group {
+			if at < 0 {
+				before := j.added.StringBytes()
+				at = j.added.Len()
+				if err := j.appendMatch(leader, stored); err != nil {
+					return err
+				}
+				width = j.added.StringBytes() - before
 			}
-		} else if invalid, err = j.appendRow(j.added, ownColumns, row, *stored); err != nil {
-			return err
-		}
-		if carried := j.in.Cols[carriedAt].(*array.String); carried.IsValid(int(row)) {
-			earlier, err := decodeCarried(carried.Value(int(row)))
-			if err != nil {
-				return err
+			j.rows, j.addedAt, j.addedBytes = append(j.rows, row), append(j.addedAt, int32(at)), j.addedBytes+int64(width)
+			j.signs, j.hasRetractions = append(j.signs, sign), j.hasRetractions || sign < 0
+			if n := len(j.rows); !operator.EstimatesWidth(n) || !operator.FullOfPairs(n, j.in, j.addedBytes/int64(n)) {
+				continue
 			}
-			invalid = append(earlier, invalid...)
-		}
-		j.added.AppendInt(causeAt, int64(cause))
-		appendCarried(j.added, carriedAt, invalid)
-		j.rows, j.signs, j.hasRetractions = append(j.rows, row), append(j.signs, sign), j.hasRetractions || sign < 0
-		if n := len(j.rows); operator.EstimatesWidth(n) && operator.FullOfPairs(n, j.in, int64(j.added.StringBytes()/n)) {
 			if err := j.flush(); err != nil {
 				return err
 			}
+			at = -1
 		}
 	}
+	return nil
+}
+
+// appendMatch appends one row to added.
+func (j *join) appendMatch(row int32, stored *objstate.StoredRow) (err error) {
+	var invalid []batch.Invalid
+	if stored == nil {
+		for i := range j.columns {
+			j.added.AppendNull(ownColumns + i)
+		}
+	} else if invalid, err = j.appendRow(j.added, ownColumns, row, *stored); err != nil {
+		return err
+	}
+	if carried := j.in.Cols[carriedAt].(*array.String); carried.IsValid(int(row)) {
+		earlier, err := decodeCarried(carried.Value(int(row)))
+		if err != nil {
+			return err
+		}
+		invalid = append(earlier, invalid...)
+	}
+	cause := j.causes[row]
+	if int(cause) == j.spec.Position {
+		cause = causeChange
+	}
+	j.added.AppendInt(causeAt, int64(cause))
+	appendCarried(j.added, carriedAt, invalid)
 	return nil
 }
 
@@ -201,6 +252,13 @@ func (j *join) flush() error {
 		return nil
 	}
 	added := j.added.Drain()
+	for i, column := range added {
+		if column.Len() < len(j.rows) {
+			added[i] = batch.Take(column, j.addedAt)
+			column.Release()
+		}
+	}
+	j.addedAt, j.addedBytes = j.addedAt[:0], 0
 	cols := slices.Clone(added[:ownColumns])
 	for _, column := range j.in.Cols[ownColumns:] {
 		cols = append(cols, batch.Take(column, j.rows))

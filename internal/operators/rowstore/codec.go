@@ -63,7 +63,13 @@ func verbatim(c arrow.Array) arrow.Array {
 
 // Decode appends field i of an encoded row to column at[i] of b, or skips it if at[i] is negative.
 func (c *Codec) Decode(row []byte, b *batch.Builder, at []int) error {
-	return c.decoder.AppendTo(row, codecAppender{b, at})
+	return c.decoder.AppendTo(row, &codecAppender{b, at})
+}
+
+// Decoder returns Decode for a fixed destination, which saves an allocation for each row.
+func (c *Codec) Decoder(b *batch.Builder, at []int) func(row []byte) error {
+	to := &codecAppender{b, at}
+	return func(row []byte) error { return c.decoder.AppendTo(row, to) }
 }
 
 // codecAppender implements rowkey.Appender.
@@ -72,37 +78,37 @@ type codecAppender struct {
 	at []int // by column of the row
 }
 
-func (a codecAppender) AppendNull(col int) {
+func (a *codecAppender) AppendNull(col int) {
 	if at := a.at[col]; at >= 0 {
 		a.to.AppendNull(at)
 	}
 }
 
-func (a codecAppender) AppendBool(col int, v bool) {
+func (a *codecAppender) AppendBool(col int, v bool) {
 	if at := a.at[col]; at >= 0 {
 		a.to.AppendBool(at, v)
 	}
 }
 
-func (a codecAppender) AppendInt(col int, v int64) {
+func (a *codecAppender) AppendInt(col int, v int64) {
 	if at := a.at[col]; at >= 0 {
 		a.to.AppendInt(at, v)
 	}
 }
 
-func (a codecAppender) AppendFloat(col int, v float64) {
+func (a *codecAppender) AppendFloat(col int, v float64) {
 	if at := a.at[col]; at >= 0 {
 		a.to.AppendFloat(at, v)
 	}
 }
 
-func (a codecAppender) AppendBytes(col int, v []byte) {
+func (a *codecAppender) AppendBytes(col int, v []byte) {
 	if at := a.at[col]; at >= 0 {
 		a.to.AppendBytes(at, v)
 	}
 }
 
-func (a codecAppender) AppendDecimal(col int, v decimal128.Num) {
+func (a *codecAppender) AppendDecimal(col int, v decimal128.Num) {
 	if at := a.at[col]; at >= 0 {
 		a.to.AppendDecimal(at, v)
 	}
