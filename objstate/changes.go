@@ -55,7 +55,7 @@ const maxChangeRuns = 16
 
 // sealLog turns the log into a run, and merges all runs if they exceed a number.
 func (c *Changes) sealLog(most int) {
-	if x := c.log.sort(c.o.runs.rules); x.rows > 0 {
+	if x := c.log.sort(c.o.runs.rules); x.rows > 0 && !c.runs.extend(x) {
 		c.runs = append(c.runs, merge{out: x})
 	}
 	if len(c.runs) > most {

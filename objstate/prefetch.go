@@ -119,6 +119,14 @@ func (s *Store) HasLargeTables() bool {
 	return slices.ContainsFunc(s.parts, func(p *part) bool { return !p.isWriteOnly() && handle{s, p}.isLarge() })
 }
 
+// HasRuns reports whether a table consists of sorted runs, which gain from access in hash order.
+func (s *Store) HasRuns() bool {
+	return slices.ContainsFunc(s.parts, func(p *part) bool {
+		_, ok := p.Part.(*runsPart)
+		return ok
+	})
+}
+
 func (p *part) isWriteOnly() bool {
 	r, ok := p.Part.(*runsPart)
 	return ok && r.writeOnly

@@ -138,6 +138,23 @@ func (s *spine) plan() {
 	s.mergeFrom(first)
 }
 
+// extend appends r to the newest run if all of its hashes are greater, and reports whether it has. The
+// pieces of a step in hash order thus become one run without a copy. Tiny blocks are left to a merge.
+func (s spine) extend(r run) bool {
+	if len(s) == 0 || r.rows < blockRows/8 {
+		return false
+	}
+	newest := &s[len(s)-1]
+	blocks := newest.out.blocks
+	if newest.inputs != nil || len(blocks) == 0 || blocks[len(blocks)-1].last >= r.blocks[0].first {
+		return false
+	}
+	for _, b := range r.blocks {
+		newest.out.append(b)
+	}
+	return true
+}
+
 // mergeFrom starts a merge of all runs from an index on, unless there are fewer than two.
 func (s *spine) mergeFrom(first int) {
 	if first >= len(*s)-1 {

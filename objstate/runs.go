@@ -130,7 +130,9 @@ func (r *Runs) seal() {
 func (r *Runs) push(x run) {
 	r.version++
 	r.added += x.rows
-	r.open.push(x)
+	if !r.open.extend(x) {
+		r.open.push(x)
+	}
 	r.open.work(r.openRules(), mergeRows)
 }
 

@@ -59,7 +59,7 @@ type Options struct {
 	// Open windows and sessions are kept for the next run, as are outputs that a sink's explicit
 	// rolling policy keeps open.
 	UntilIdle   bool
-	Checkpoint  time.Duration // time between checkpoints; 0: 1s for every eight workers
+	Checkpoint  time.Duration // time between checkpoints, unless the job is behind; 0: 1s for every eight workers
 	Partitions  int           // keyed partitions; 0: 1024, or the committed count; must match on resume
 	Retain      int           // number of retained checkpoints; 0: 3; negative: none
 	RetainEvery time.Duration // time between retained checkpoints; 0: 5m

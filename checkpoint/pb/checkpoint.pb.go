@@ -358,7 +358,7 @@ func (x Rejection_Cause) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Rejection_Cause.Descriptor instead.
 func (Rejection_Cause) EnumDescriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{91, 0}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{92, 0}
 }
 
 // Manifest is the body of CURRENT: the committed state of a job as of one epoch. See the documentation
@@ -9219,12 +9219,15 @@ type Progress struct {
 	Building    bool   `protobuf:"varint,13,opt,name=building,proto3" json:"building,omitempty"`       // backfills, copies or sources that only builds read have yet to catch up
 	Discoveries uint64 `protobuf:"varint,10,opt,name=discoveries,proto3" json:"discoveries,omitempty"` // that had added splits by then; see checkpoint.Discoveries
 	// A manifest of this generation has the input of that round if its epoch is at least this.
-	CoveredBy     uint64   `protobuf:"varint,11,opt,name=covered_by,json=coveredBy,proto3" json:"covered_by,omitempty"`
-	Behind        string   `protobuf:"bytes,12,opt,name=behind,proto3" json:"behind,omitempty"`       // a source that has yet to reach the end of the open round, for people
-	Backlogs      []string `protobuf:"bytes,15,rep,name=backlogs,proto3" json:"backlogs,omitempty"`   // sorted: the sources whose input arrived faster than the group has read it
-	Compacted     uint32   `protobuf:"varint,9,opt,name=compacted,proto3" json:"compacted,omitempty"` // finished compactions that the next report brings
-	Spills        uint64   `protobuf:"varint,55,opt,name=spills,proto3" json:"spills,omitempty"`      // packs that the group has uploaded ahead of their snapshots
-	Replan        bool     `protobuf:"varint,480,opt,name=replan,proto3" json:"replan,omitempty"`     // a reader has stopped, because a mirrored table has changed
+	CoveredBy uint64     `protobuf:"varint,11,opt,name=covered_by,json=coveredBy,proto3" json:"covered_by,omitempty"`
+	Behind    string     `protobuf:"bytes,12,opt,name=behind,proto3" json:"behind,omitempty"`     // a source that has yet to reach the end of the open round, for people
+	Backlogs  []*Backlog `protobuf:"bytes,15,rep,name=backlogs,proto3" json:"backlogs,omitempty"` // sorted by operator
+	// Even a backlog must not delay the next snapshot: clients ask for fresh reads, a replay would repeat
+	// external calls, or a delta join has as many rows as one barrier should join.
+	KeepsInterval bool   `protobuf:"varint,16,opt,name=keeps_interval,json=keepsInterval,proto3" json:"keeps_interval,omitempty"`
+	Compacted     uint32 `protobuf:"varint,9,opt,name=compacted,proto3" json:"compacted,omitempty"` // finished compactions that the next report brings
+	Spills        uint64 `protobuf:"varint,55,opt,name=spills,proto3" json:"spills,omitempty"`      // packs that the group has uploaded ahead of their snapshots
+	Replan        bool   `protobuf:"varint,480,opt,name=replan,proto3" json:"replan,omitempty"`     // a reader has stopped, because a mirrored table has changed
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -9350,11 +9353,18 @@ func (x *Progress) GetBehind() string {
 	return ""
 }
 
-func (x *Progress) GetBacklogs() []string {
+func (x *Progress) GetBacklogs() []*Backlog {
 	if x != nil {
 		return x.Backlogs
 	}
 	return nil
+}
+
+func (x *Progress) GetKeepsInterval() bool {
+	if x != nil {
+		return x.KeepsInterval
+	}
+	return false
 }
 
 func (x *Progress) GetCompacted() uint32 {
@@ -9378,6 +9388,59 @@ func (x *Progress) GetReplan() bool {
 	return false
 }
 
+// Backlog is input that was already waiting, and that a source or a backfill is working through.
+type Backlog struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Operator      string                 `protobuf:"bytes,1,opt,name=operator,proto3" json:"operator,omitempty"`
+	AgeMs         int64                  `protobuf:"varint,2,opt,name=age_ms,json=ageMs,proto3" json:"age_ms,omitempty"` // since one of the group's lanes began it
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Backlog) Reset() {
+	*x = Backlog{}
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[91]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Backlog) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Backlog) ProtoMessage() {}
+
+func (x *Backlog) ProtoReflect() protoreflect.Message {
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[91]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Backlog.ProtoReflect.Descriptor instead.
+func (*Backlog) Descriptor() ([]byte, []int) {
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{91}
+}
+
+func (x *Backlog) GetOperator() string {
+	if x != nil {
+		return x.Operator
+	}
+	return ""
+}
+
+func (x *Backlog) GetAgeMs() int64 {
+	if x != nil {
+		return x.AgeMs
+	}
+	return 0
+}
+
 // Rejection is a permanent error that concerns only some results. The job may be planned again without them.
 type Rejection struct {
 	state    protoimpl.MessageState `protogen:"open.v1"`
@@ -9393,7 +9456,7 @@ type Rejection struct {
 
 func (x *Rejection) Reset() {
 	*x = Rejection{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[91]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9405,7 +9468,7 @@ func (x *Rejection) String() string {
 func (*Rejection) ProtoMessage() {}
 
 func (x *Rejection) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[91]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9418,7 +9481,7 @@ func (x *Rejection) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rejection.ProtoReflect.Descriptor instead.
 func (*Rejection) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{91}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *Rejection) GetOperator() string {
@@ -9471,7 +9534,7 @@ type Load struct {
 
 func (x *Load) Reset() {
 	*x = Load{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[92]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9483,7 +9546,7 @@ func (x *Load) String() string {
 func (*Load) ProtoMessage() {}
 
 func (x *Load) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[92]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9496,7 +9559,7 @@ func (x *Load) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Load.ProtoReflect.Descriptor instead.
 func (*Load) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{92}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *Load) GetSplits() []*SplitLoad {
@@ -9575,7 +9638,7 @@ type RetainedLog struct {
 
 func (x *RetainedLog) Reset() {
 	*x = RetainedLog{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[93]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9587,7 +9650,7 @@ func (x *RetainedLog) String() string {
 func (*RetainedLog) ProtoMessage() {}
 
 func (x *RetainedLog) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[93]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9600,7 +9663,7 @@ func (x *RetainedLog) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetainedLog.ProtoReflect.Descriptor instead.
 func (*RetainedLog) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{93}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *RetainedLog) GetSource() string {
@@ -9643,7 +9706,7 @@ type KeySample struct {
 
 func (x *KeySample) Reset() {
 	*x = KeySample{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[94]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9655,7 +9718,7 @@ func (x *KeySample) String() string {
 func (*KeySample) ProtoMessage() {}
 
 func (x *KeySample) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[94]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9668,7 +9731,7 @@ func (x *KeySample) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeySample.ProtoReflect.Descriptor instead.
 func (*KeySample) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{94}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{95}
 }
 
 func (x *KeySample) GetStage() uint32 {
@@ -9704,7 +9767,7 @@ type KeyShare struct {
 
 func (x *KeyShare) Reset() {
 	*x = KeyShare{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[95]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9716,7 +9779,7 @@ func (x *KeyShare) String() string {
 func (*KeyShare) ProtoMessage() {}
 
 func (x *KeyShare) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[95]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9729,7 +9792,7 @@ func (x *KeyShare) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeyShare.ProtoReflect.Descriptor instead.
 func (*KeyShare) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{95}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *KeyShare) GetHash() uint64 {
@@ -9767,7 +9830,7 @@ type Outage struct {
 
 func (x *Outage) Reset() {
 	*x = Outage{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[96]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9779,7 +9842,7 @@ func (x *Outage) String() string {
 func (*Outage) ProtoMessage() {}
 
 func (x *Outage) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[96]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9792,7 +9855,7 @@ func (x *Outage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Outage.ProtoReflect.Descriptor instead.
 func (*Outage) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{96}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *Outage) GetName() string {
@@ -9848,7 +9911,7 @@ type SplitLoad struct {
 
 func (x *SplitLoad) Reset() {
 	*x = SplitLoad{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[97]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9860,7 +9923,7 @@ func (x *SplitLoad) String() string {
 func (*SplitLoad) ProtoMessage() {}
 
 func (x *SplitLoad) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[97]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9873,7 +9936,7 @@ func (x *SplitLoad) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SplitLoad.ProtoReflect.Descriptor instead.
 func (*SplitLoad) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{97}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *SplitLoad) GetSource() string {
@@ -9961,7 +10024,7 @@ type LaneLoad struct {
 
 func (x *LaneLoad) Reset() {
 	*x = LaneLoad{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[98]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9973,7 +10036,7 @@ func (x *LaneLoad) String() string {
 func (*LaneLoad) ProtoMessage() {}
 
 func (x *LaneLoad) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[98]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9986,7 +10049,7 @@ func (x *LaneLoad) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LaneLoad.ProtoReflect.Descriptor instead.
 func (*LaneLoad) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{98}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *LaneLoad) GetStage() uint32 {
@@ -10085,7 +10148,7 @@ type OperatorLoad struct {
 
 func (x *OperatorLoad) Reset() {
 	*x = OperatorLoad{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[99]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10097,7 +10160,7 @@ func (x *OperatorLoad) String() string {
 func (*OperatorLoad) ProtoMessage() {}
 
 func (x *OperatorLoad) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[99]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10110,7 +10173,7 @@ func (x *OperatorLoad) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OperatorLoad.ProtoReflect.Descriptor instead.
 func (*OperatorLoad) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{99}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *OperatorLoad) GetName() string {
@@ -10139,7 +10202,7 @@ type Failed struct {
 
 func (x *Failed) Reset() {
 	*x = Failed{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[100]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10151,7 +10214,7 @@ func (x *Failed) String() string {
 func (*Failed) ProtoMessage() {}
 
 func (x *Failed) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[100]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10164,7 +10227,7 @@ func (x *Failed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Failed.ProtoReflect.Descriptor instead.
 func (*Failed) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{100}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *Failed) GetError() string {
@@ -11051,7 +11114,7 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\tlisteners\x18\xff\x03 \x03(\v2,.sabot.checkpoint.v1.Register.ListenersEntryR\tlisteners\x1a<\n" +
 	"\x0eListenersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xde\x03\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xa3\x04\n" +
 	"\bProgress\x12\x1e\n" +
 	"\n" +
 	"generation\x18\x01 \x01(\x04R\n" +
@@ -11069,11 +11132,15 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	" \x01(\x04R\vdiscoveries\x12\x1d\n" +
 	"\n" +
 	"covered_by\x18\v \x01(\x04R\tcoveredBy\x12\x16\n" +
-	"\x06behind\x18\f \x01(\tR\x06behind\x12\x1a\n" +
-	"\bbacklogs\x18\x0f \x03(\tR\bbacklogs\x12\x1c\n" +
+	"\x06behind\x18\f \x01(\tR\x06behind\x128\n" +
+	"\bbacklogs\x18\x0f \x03(\v2\x1c.sabot.checkpoint.v1.BacklogR\bbacklogs\x12%\n" +
+	"\x0ekeeps_interval\x18\x10 \x01(\bR\rkeepsInterval\x12\x1c\n" +
 	"\tcompacted\x18\t \x01(\rR\tcompacted\x12\x16\n" +
 	"\x06spills\x187 \x01(\x04R\x06spills\x12\x17\n" +
-	"\x06replan\x18\xe0\x03 \x01(\bR\x06replan\"\xc4\x02\n" +
+	"\x06replan\x18\xe0\x03 \x01(\bR\x06replan\"<\n" +
+	"\aBacklog\x12\x1a\n" +
+	"\boperator\x18\x01 \x01(\tR\boperator\x12\x15\n" +
+	"\x06age_ms\x18\x02 \x01(\x03R\x05ageMs\"\xc4\x02\n" +
 	"\tRejection\x12\x1a\n" +
 	"\boperator\x18\x01 \x01(\tR\boperator\x12\x14\n" +
 	"\x05error\x18\x02 \x01(\tR\x05error\x12:\n" +
@@ -11190,7 +11257,7 @@ func file_checkpoint_pb_checkpoint_proto_rawDescGZIP() []byte {
 }
 
 var file_checkpoint_pb_checkpoint_proto_enumTypes = make([]protoimpl.EnumInfo, 6)
-var file_checkpoint_pb_checkpoint_proto_msgTypes = make([]protoimpl.MessageInfo, 105)
+var file_checkpoint_pb_checkpoint_proto_msgTypes = make([]protoimpl.MessageInfo, 106)
 var file_checkpoint_pb_checkpoint_proto_goTypes = []any{
 	(Evolution)(0),            // 0: sabot.checkpoint.v1.Evolution
 	(Role)(0),                 // 1: sabot.checkpoint.v1.Role
@@ -11289,20 +11356,21 @@ var file_checkpoint_pb_checkpoint_proto_goTypes = []any{
 	(*Leave)(nil),             // 94: sabot.checkpoint.v1.Leave
 	(*Register)(nil),          // 95: sabot.checkpoint.v1.Register
 	(*Progress)(nil),          // 96: sabot.checkpoint.v1.Progress
-	(*Rejection)(nil),         // 97: sabot.checkpoint.v1.Rejection
-	(*Load)(nil),              // 98: sabot.checkpoint.v1.Load
-	(*RetainedLog)(nil),       // 99: sabot.checkpoint.v1.RetainedLog
-	(*KeySample)(nil),         // 100: sabot.checkpoint.v1.KeySample
-	(*KeyShare)(nil),          // 101: sabot.checkpoint.v1.KeyShare
-	(*Outage)(nil),            // 102: sabot.checkpoint.v1.Outage
-	(*SplitLoad)(nil),         // 103: sabot.checkpoint.v1.SplitLoad
-	(*LaneLoad)(nil),          // 104: sabot.checkpoint.v1.LaneLoad
-	(*OperatorLoad)(nil),      // 105: sabot.checkpoint.v1.OperatorLoad
-	(*Failed)(nil),            // 106: sabot.checkpoint.v1.Failed
-	nil,                       // 107: sabot.checkpoint.v1.HeldRows.IndexesEntry
-	nil,                       // 108: sabot.checkpoint.v1.Definition.SchemasEntry
-	nil,                       // 109: sabot.checkpoint.v1.Report.CaughtUpEntry
-	nil,                       // 110: sabot.checkpoint.v1.Register.ListenersEntry
+	(*Backlog)(nil),           // 97: sabot.checkpoint.v1.Backlog
+	(*Rejection)(nil),         // 98: sabot.checkpoint.v1.Rejection
+	(*Load)(nil),              // 99: sabot.checkpoint.v1.Load
+	(*RetainedLog)(nil),       // 100: sabot.checkpoint.v1.RetainedLog
+	(*KeySample)(nil),         // 101: sabot.checkpoint.v1.KeySample
+	(*KeyShare)(nil),          // 102: sabot.checkpoint.v1.KeyShare
+	(*Outage)(nil),            // 103: sabot.checkpoint.v1.Outage
+	(*SplitLoad)(nil),         // 104: sabot.checkpoint.v1.SplitLoad
+	(*LaneLoad)(nil),          // 105: sabot.checkpoint.v1.LaneLoad
+	(*OperatorLoad)(nil),      // 106: sabot.checkpoint.v1.OperatorLoad
+	(*Failed)(nil),            // 107: sabot.checkpoint.v1.Failed
+	nil,                       // 108: sabot.checkpoint.v1.HeldRows.IndexesEntry
+	nil,                       // 109: sabot.checkpoint.v1.Definition.SchemasEntry
+	nil,                       // 110: sabot.checkpoint.v1.Report.CaughtUpEntry
+	nil,                       // 111: sabot.checkpoint.v1.Register.ListenersEntry
 }
 var file_checkpoint_pb_checkpoint_proto_depIdxs = []int32{
 	45,  // 0: sabot.checkpoint.v1.Manifest.sources:type_name -> sabot.checkpoint.v1.Source
@@ -11342,13 +11410,13 @@ var file_checkpoint_pb_checkpoint_proto_depIdxs = []int32{
 	14,  // 34: sabot.checkpoint.v1.Build.swaps:type_name -> sabot.checkpoint.v1.Swap
 	16,  // 35: sabot.checkpoint.v1.Backfill.ranges:type_name -> sabot.checkpoint.v1.HashRange
 	51,  // 36: sabot.checkpoint.v1.HeldRows.stage:type_name -> sabot.checkpoint.v1.Stage
-	107, // 37: sabot.checkpoint.v1.HeldRows.indexes:type_name -> sabot.checkpoint.v1.HeldRows.IndexesEntry
+	108, // 37: sabot.checkpoint.v1.HeldRows.indexes:type_name -> sabot.checkpoint.v1.HeldRows.IndexesEntry
 	18,  // 38: sabot.checkpoint.v1.HeldRows.earlier:type_name -> sabot.checkpoint.v1.EarlierView
 	37,  // 39: sabot.checkpoint.v1.EarlierView.table:type_name -> sabot.checkpoint.v1.Table
 	59,  // 40: sabot.checkpoint.v1.EarlierView.omitted:type_name -> sabot.checkpoint.v1.Omission
 	37,  // 41: sabot.checkpoint.v1.Definition.tables:type_name -> sabot.checkpoint.v1.Table
 	33,  // 42: sabot.checkpoint.v1.Definition.described:type_name -> sabot.checkpoint.v1.Described
-	108, // 43: sabot.checkpoint.v1.Definition.schemas:type_name -> sabot.checkpoint.v1.Definition.SchemasEntry
+	109, // 43: sabot.checkpoint.v1.Definition.schemas:type_name -> sabot.checkpoint.v1.Definition.SchemasEntry
 	7,   // 44: sabot.checkpoint.v1.Definition.results:type_name -> sabot.checkpoint.v1.Result
 	27,  // 45: sabot.checkpoint.v1.ViewLog.pieces:type_name -> sabot.checkpoint.v1.LogPiece
 	75,  // 46: sabot.checkpoint.v1.ViewLog.skipped:type_name -> sabot.checkpoint.v1.SnapshotRange
@@ -11410,7 +11478,7 @@ var file_checkpoint_pb_checkpoint_proto_depIdxs = []int32{
 	36,  // 102: sabot.checkpoint.v1.Report.times:type_name -> sabot.checkpoint.v1.SnapshotTimes
 	72,  // 103: sabot.checkpoint.v1.Report.section_compactions:type_name -> sabot.checkpoint.v1.SectionCompaction
 	15,  // 104: sabot.checkpoint.v1.Report.backfills:type_name -> sabot.checkpoint.v1.Backfill
-	109, // 105: sabot.checkpoint.v1.Report.caught_up:type_name -> sabot.checkpoint.v1.Report.CaughtUpEntry
+	110, // 105: sabot.checkpoint.v1.Report.caught_up:type_name -> sabot.checkpoint.v1.Report.CaughtUpEntry
 	66,  // 106: sabot.checkpoint.v1.Report.logs:type_name -> sabot.checkpoint.v1.ReportLog
 	67,  // 107: sabot.checkpoint.v1.Report.log_merges:type_name -> sabot.checkpoint.v1.LogMerge
 	56,  // 108: sabot.checkpoint.v1.ReportLog.sections:type_name -> sabot.checkpoint.v1.Section
@@ -11444,28 +11512,29 @@ var file_checkpoint_pb_checkpoint_proto_depIdxs = []int32{
 	95,  // 136: sabot.checkpoint.v1.FromWorker.register:type_name -> sabot.checkpoint.v1.Register
 	96,  // 137: sabot.checkpoint.v1.FromWorker.progress:type_name -> sabot.checkpoint.v1.Progress
 	64,  // 138: sabot.checkpoint.v1.FromWorker.report:type_name -> sabot.checkpoint.v1.Report
-	106, // 139: sabot.checkpoint.v1.FromWorker.failed:type_name -> sabot.checkpoint.v1.Failed
+	107, // 139: sabot.checkpoint.v1.FromWorker.failed:type_name -> sabot.checkpoint.v1.Failed
 	94,  // 140: sabot.checkpoint.v1.FromWorker.leave:type_name -> sabot.checkpoint.v1.Leave
 	93,  // 141: sabot.checkpoint.v1.FromWorker.part:type_name -> sabot.checkpoint.v1.Part
 	85,  // 142: sabot.checkpoint.v1.FromWorker.notice:type_name -> sabot.checkpoint.v1.Notice
 	89,  // 143: sabot.checkpoint.v1.FromWorker.consumed:type_name -> sabot.checkpoint.v1.Consumed
-	110, // 144: sabot.checkpoint.v1.Register.listeners:type_name -> sabot.checkpoint.v1.Register.ListenersEntry
-	98,  // 145: sabot.checkpoint.v1.Progress.load:type_name -> sabot.checkpoint.v1.Load
-	5,   // 146: sabot.checkpoint.v1.Rejection.cause:type_name -> sabot.checkpoint.v1.Rejection.Cause
-	103, // 147: sabot.checkpoint.v1.Load.splits:type_name -> sabot.checkpoint.v1.SplitLoad
-	104, // 148: sabot.checkpoint.v1.Load.lanes:type_name -> sabot.checkpoint.v1.LaneLoad
-	102, // 149: sabot.checkpoint.v1.Load.outages:type_name -> sabot.checkpoint.v1.Outage
-	100, // 150: sabot.checkpoint.v1.Load.key_samples:type_name -> sabot.checkpoint.v1.KeySample
-	99,  // 151: sabot.checkpoint.v1.Load.retained_logs:type_name -> sabot.checkpoint.v1.RetainedLog
-	101, // 152: sabot.checkpoint.v1.KeySample.keys:type_name -> sabot.checkpoint.v1.KeyShare
-	105, // 153: sabot.checkpoint.v1.LaneLoad.operators:type_name -> sabot.checkpoint.v1.OperatorLoad
-	97,  // 154: sabot.checkpoint.v1.Failed.rejections:type_name -> sabot.checkpoint.v1.Rejection
-	51,  // 155: sabot.checkpoint.v1.HeldRows.IndexesEntry.value:type_name -> sabot.checkpoint.v1.Stage
-	156, // [156:156] is the sub-list for method output_type
-	156, // [156:156] is the sub-list for method input_type
-	156, // [156:156] is the sub-list for extension type_name
-	156, // [156:156] is the sub-list for extension extendee
-	0,   // [0:156] is the sub-list for field type_name
+	111, // 144: sabot.checkpoint.v1.Register.listeners:type_name -> sabot.checkpoint.v1.Register.ListenersEntry
+	99,  // 145: sabot.checkpoint.v1.Progress.load:type_name -> sabot.checkpoint.v1.Load
+	97,  // 146: sabot.checkpoint.v1.Progress.backlogs:type_name -> sabot.checkpoint.v1.Backlog
+	5,   // 147: sabot.checkpoint.v1.Rejection.cause:type_name -> sabot.checkpoint.v1.Rejection.Cause
+	104, // 148: sabot.checkpoint.v1.Load.splits:type_name -> sabot.checkpoint.v1.SplitLoad
+	105, // 149: sabot.checkpoint.v1.Load.lanes:type_name -> sabot.checkpoint.v1.LaneLoad
+	103, // 150: sabot.checkpoint.v1.Load.outages:type_name -> sabot.checkpoint.v1.Outage
+	101, // 151: sabot.checkpoint.v1.Load.key_samples:type_name -> sabot.checkpoint.v1.KeySample
+	100, // 152: sabot.checkpoint.v1.Load.retained_logs:type_name -> sabot.checkpoint.v1.RetainedLog
+	102, // 153: sabot.checkpoint.v1.KeySample.keys:type_name -> sabot.checkpoint.v1.KeyShare
+	106, // 154: sabot.checkpoint.v1.LaneLoad.operators:type_name -> sabot.checkpoint.v1.OperatorLoad
+	98,  // 155: sabot.checkpoint.v1.Failed.rejections:type_name -> sabot.checkpoint.v1.Rejection
+	51,  // 156: sabot.checkpoint.v1.HeldRows.IndexesEntry.value:type_name -> sabot.checkpoint.v1.Stage
+	157, // [157:157] is the sub-list for method output_type
+	157, // [157:157] is the sub-list for method input_type
+	157, // [157:157] is the sub-list for extension type_name
+	157, // [157:157] is the sub-list for extension extendee
+	0,   // [0:157] is the sub-list for field type_name
 }
 
 func init() { file_checkpoint_pb_checkpoint_proto_init() }
@@ -11504,7 +11573,7 @@ func file_checkpoint_pb_checkpoint_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_checkpoint_pb_checkpoint_proto_rawDesc), len(file_checkpoint_pb_checkpoint_proto_rawDesc)),
 			NumEnums:      6,
-			NumMessages:   105,
+			NumMessages:   106,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -120,27 +120,10 @@ func (m *Machine) checkpointDue(now time.Time) time.Time {
 	if m.hasReadInput() && m.compacting() { // the run ends with the checkpoint that has their results
 		gap, forRound = 0, m.runningCompactions() == 0
 	}
-	switch {
-	case forRound && gap < m.interval():
+	if forRound && gap < m.interval() && m.catchUp.stride == 0 {
 		return m.requestedAt.Add(gap)
-	case m.pacing.isBehind:
-		return m.requestedAt.Add(max(m.interval(), m.pacing.gap))
 	}
-	return m.requestedAt.Add(m.interval())
-}
-
-// pacing spaces the checkpoints of a job that is catching up with its input. Some flushes take time
-// in proportion to all rows so far, such as that of a window over a whole partition. At a fixed
-// interval, they would make a load quadratic. If the job reads for as long as it has paused, their
-// sizes grow geometrically.
-type pacing struct {
-	isBehind bool          // according to a report of the last checkpoint
-	gap      time.Duration // from the request of that checkpoint until the next
-}
-
-func (p *pacing) add(r *pb.Report) {
-	p.isBehind = p.isBehind || r.Behind
-	p.gap = max(p.gap, time.Duration(r.Times.GetAlignUs()+r.Times.GetFreezeUs())*time.Microsecond)
+	return m.requestedAt.Add(max(m.interval(), m.reportedAfter+m.readingTime()))
 }
 
 // interval returns the time between checkpoints.
@@ -184,7 +167,7 @@ func (m *Machine) requestCheckpoint(now time.Time) {
 		m.finals++
 	}
 	m.open, m.requestedAt = &openCheckpoint{m.next, now, now, map[uint32]*pb.Report{}}, now
-	m.pacing = pacing{}
+	m.reportedAfter = 0
 	m.next++
 	for _, w := range m.members {
 		if w.assigned {
@@ -195,18 +178,19 @@ func (m *Machine) requestCheckpoint(now time.Time) {
 }
 
 // receiveReport adds a report to the open checkpoint, unless it is stale or a duplicate.
-func (m *Machine) receiveReport(w *member, r *pb.Report) {
+func (m *Machine) receiveReport(w *member, r *pb.Report, now time.Time) {
 	if o := m.open; o == nil || !m.runs(w, r.Generation) || r.Snapshot != o.n || o.reports[w.group] != nil {
 		m.discard(r)
 		return
 	}
 	m.open.reports[w.group] = r
-	m.pacing.add(r)
+	m.reportedAfter = now.Sub(m.requestedAt)
 	// The report probably covers the pending work, so avoid a redundant checkpoint. If the work came
 	// after the barrier, the next heartbeat says so. A short run that is already stopping cannot
 	// wait for that heartbeat, and takes its last checkpoint regardless.
 	if p := w.progress; p.Pending {
-		w.progress = &pb.Progress{Generation: p.Generation, Rows: p.Rows, Bytes: p.Bytes, Ended: p.Ended}
+		w.progress = &pb.Progress{Generation: p.Generation, Rows: p.Rows, Bytes: p.Bytes, Ended: p.Ended,
+			Backlogs: p.Backlogs, KeepsInterval: p.KeepsInterval}
 		w.progress.Pending = m.set.UntilIdle > 0 && m.stopping && r.Snapshot < m.stopFrom
 	}
 }

@@ -36,6 +36,7 @@ func (m *Machine) advance(now time.Time) {
 		return
 	}
 	m.advanceRounds(now)
+	m.updateCatchUp()
 	if m.advanceShortRun(now) {
 		return
 	}
@@ -320,6 +321,7 @@ func (m *Machine) scheduleCompactions(small bool, now time.Time) {
 		return
 	}
 	policy := m.set.Policy
+	policy.isDeferred = m.catchUp.defersCompactions()
 	if small {
 		if !m.roundMayBeDue() {
 			return
@@ -358,13 +360,8 @@ func (m *Machine) sendCompactions(policy Policy, use usage, now time.Time) {
 // follows the end of the input, so a job that reads a new file in each run would otherwise keep all
 // old versions of its rows.
 func (m *Machine) compactInherited(now time.Time) {
-	if m.stopping || m.manifest.Ended || m.reassign != nil || checkpoint.InWaves(m.manifest) {
+	if m.stopping || m.manifest.Ended || m.reassign != nil || checkpoint.InWaves(m.manifest) || !isBounded(m.manifest) {
 		return
-	}
-	for _, src := range m.manifest.Sources {
-		if src.Live || slices.ContainsFunc(src.Splits, func(s *pb.Split) bool { return !s.Bounded }) {
-			return
-		}
 	}
 	policy := m.set.Policy
 	policy.isOnlyRound = true

@@ -58,6 +58,8 @@ type Options struct {
 	// Woken is for an invocation for which a reader is waiting. Others will probably follow soon, so it
 	// takes small checkpoints, and compacts in rounds, as a long run does.
 	Woken bool
+	// Deadline is when an invocation must have ended, or zero. The job takes smaller steps as it nears.
+	Deadline time.Time
 	// Unchecked is the manifest that this term follows, if it was read without comparing it with
 	// BACKUP. That then happens during the first checkpoint, which saves an idle invocation the
 	// request.
@@ -363,6 +365,7 @@ func (d *Driver) begin(ctx context.Context, body *pb.Manifest, expected objstore
 		Containment:       d.opt.Containment,
 		Inline:            DefaultInlineLimits(),
 		Woken:             d.opt.Woken,
+		Deadline:          d.opt.Deadline,
 		ListingOutages:    d.listings.outages,
 		Random:            func() string { return d.opt.Clock.Random(8) },
 	}, d.opt.Clock.Now()), nil

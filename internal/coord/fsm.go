@@ -39,7 +39,8 @@ type Settings struct {
 	Flow      checkpoint.Flow                  // the inputs of the job's stages
 	Rolls     map[string]connectors.RollPolicy // by sink, for UntilIdle
 	Inline    InlineLimits
-	Woken     bool // as in Options
+	Woken     bool      // as in Options
+	Deadline  time.Time // likewise
 	// Random returns the unique part of the name of a pack. It is called only to move inline objects.
 	Random func() string
 	// TargetEntries overrides checkpoint.TargetEntries if it is not nil.
@@ -69,17 +70,18 @@ type Machine struct {
 	lastCommit  time.Time
 	commitTook  time.Duration // duration of the last commit
 
-	next         uint64          // number of the next checkpoint
-	open         *openCheckpoint // nil: none
-	requestedAt  time.Time       // of the last checkpoint
-	pacing       pacing
-	clockUs      int64 // the last result of advanceClock
-	finals       int   // checkpoints of this generation since the sources ended
-	refusals     int   // consecutive checkpoints that could not be applied
-	crashes      int   // restarts for lost workers during a build, since the last checkpoint
-	shuffles     shuffles
-	sweepAgain   bool      // list the bucket after the next checkpoint
-	excusedUntil time.Time // see noteIsolation
+	next          uint64          // number of the next checkpoint
+	open          *openCheckpoint // nil: none
+	requestedAt   time.Time       // of the last checkpoint
+	reportedAfter time.Duration   // from that request until its latest report
+	catchUp       catchUp
+	clockUs       int64 // the last result of advanceClock
+	finals        int   // checkpoints of this generation since the sources ended
+	refusals      int   // consecutive checkpoints that could not be applied
+	crashes       int   // restarts for lost workers during a build, since the last checkpoint
+	shuffles      shuffles
+	sweepAgain    bool      // list the bucket after the next checkpoint
+	excusedUntil  time.Time // see noteIsolation
 
 	rounds rounds
 
@@ -266,7 +268,7 @@ func (m *Machine) Step(from WorkerID, in *pb.FromWorker, now time.Time) {
 			m.updateProgress(w, in.Progress, now)
 		}
 	case *pb.FromWorker_Report:
-		m.receiveReport(w, in.Report)
+		m.receiveReport(w, in.Report, now)
 	case *pb.FromWorker_Notice:
 		m.forward(w, in.Notice)
 	case *pb.FromWorker_Consumed:

@@ -46,6 +46,8 @@ func (r *rig) act(commit bool) {
 				for _, source := range m.Round.Skipped {
 					r.note("skip %s", source)
 				}
+			case *pb.ToWorker_Steps:
+				r.note("large steps: %t", m.Steps.Large)
 			case *pb.ToWorker_Stop:
 				r.note("stop")
 			}
@@ -330,21 +332,6 @@ func TestACommitGapLengthensTheInterval(t *testing.T) {
 	r.want("assign gen=1")
 	r.wait(time.Second)
 	r.want("snapshot 1 gen=1")
-}
-
-func TestALoadReadsForAsLongAsItHasPaused(t *testing.T) {
-	for isBehind, want := range map[bool]time.Duration{false: time.Second, true: 5 * time.Second} {
-		r := newRig(t)
-		r.register()
-		r.progress(&pb.Progress{Rows: 10})
-		r.wait(time.Second)
-		requested, report := r.now, r.fit(1, 10)
-		report.Behind, report.Times = isBehind, &pb.SnapshotTimes{AlignUs: 3e6, FreezeUs: 2e6}
-		r.report(report)
-		if got := r.m.checkpointDue(r.now).Sub(requested); got != want {
-			t.Errorf("behind: %t; the next checkpoint is due after %s, want %s", isBehind, got, want)
-		}
-	}
 }
 
 func TestDrainWaitsForLargeOutput(t *testing.T) {

@@ -35,6 +35,8 @@ type member struct {
 	snapshotRows int64     // rows read when the last checkpoint was requested
 	slowSince    time.Time // zero: it keeps pace with the other workers
 	arrears      arrears
+
+	takesLargeSteps bool // as last sent in pb.Steps
 }
 
 func (m *Machine) member(id WorkerID) *member {
@@ -256,7 +258,7 @@ func (m *Machine) start(now time.Time) {
 		}
 		m.hasAssigned = true
 		w.assigned, w.observed, w.slowSince = true, observation{}, time.Time{}
-		w.arrears = arrears{}
+		w.arrears, w.takesLargeSteps = arrears{}, false
 		w.base, w.snapshotRows = m.stats().rows[w.group], 0
 		m.send(w, &pb.ToWorker{Message: &pb.ToWorker_Assignment{Assignment: &pb.Assignment{
 			Manifest: m.manifestFor(w),

@@ -32,6 +32,7 @@ type Policy struct {
 
 	inRound     bool // the compactions follow a small checkpoint; see forRound
 	isOnlyRound bool // the job may end before it can schedule more compactions
+	isDeferred  bool // see catchUp.defersCompactions
 	lanes       int  // of the group
 }
 

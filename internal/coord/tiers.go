@@ -15,6 +15,9 @@ const (
 // choose picks runs[from:to] of one period to merge, or an empty range. It checks size tiers, read
 // amplification and space amplification, in that order. whole is set if no runs were excluded.
 func (p Policy) choose(runs []sortedRun, whole bool) (from, to, urgency int) {
+	if p.isDeferred && len(runs) < p.FanIn-4 {
+		return 0, 0, 0
+	}
 	if from, to = p.chooseTier(runs, whole); to > from {
 		from += min(p.spared(runs[from:to]), to-from-2)
 		urgency = urgencyTier + to - from

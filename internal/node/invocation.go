@@ -74,7 +74,8 @@ func (i Invocation) Run(ctx context.Context) (_ InvocationOutcome, err error) {
 	}
 	phases := phases{
 		localPair: localPair{
-			leader:   &leader{Coordination: i.Coordination, host: h, starter: starter, tenure: tenure, grace: deadline.grace},
+			leader: &leader{Coordination: i.Coordination, host: h, starter: starter, tenure: tenure,
+				grace: deadline.grace, deadline: deadline.at},
 			executor: executor,
 			worker:   worker.Config{Overdue: &deadline.overdue, Journal: journal, RestartFor: MaxOutage},
 		},

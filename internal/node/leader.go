@@ -28,7 +28,8 @@ type leader struct {
 	tenure  tenure
 	// grace returns the time for a final checkpoint after a cancellation. If it is nil, the term
 	// ends at once, as in a cluster, whose workers restart under the next leader.
-	grace func() time.Duration
+	grace    func() time.Duration
+	deadline time.Time // as in coord.Options
 	// hasRequests is set if the current term ends because requests are pending.
 	hasRequests atomic.Bool
 	// isRelisted is set if the current term ends with startup.ErrRelisted.
@@ -60,6 +61,7 @@ func (l *leader) newTerm(start startup.Start, tune func(*coord.Options)) term {
 		Rolls:       rollPolicies(start.Plan),
 		Interval:    l.Checkpoint,
 		MinInterval: l.MinCheckpoint,
+		Deadline:    l.deadline,
 		Log:         h.Log,
 		Clock:       h.Clock,
 		Retain:      l.Retain,

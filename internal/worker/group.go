@@ -278,6 +278,9 @@ func (g *group) progress(now time.Time) *pb.Progress {
 		Discoveries: caughtUp.Discoveries,
 		CoveredBy:   caughtUp.CoveredBy,
 		Behind:      g.lanes.Behind(),
+
+		Backlogs:      g.lanes.Backlogs(now),
+		KeepsInterval: g.lanes.KeepsInterval(),
 	}
 }
 

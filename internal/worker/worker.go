@@ -317,6 +317,10 @@ func (w *Worker) handle(ctx context.Context, m *pb.ToWorker) (stop bool, err err
 		if g != nil {
 			g.lanes.BeginRound(m.Round)
 		}
+	case *pb.ToWorker_Steps:
+		if g != nil {
+			g.lanes.SetLargeSteps(m.Steps.Large)
+		}
 	case *pb.ToWorker_Committed:
 		if g != nil {
 			g.committed(m.Committed.Manifest)

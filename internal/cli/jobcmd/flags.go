@@ -27,7 +27,7 @@ type Flags struct {
 	UntilIdle      bool            `commands:"run coordinator worker replay plan check" help:"Read the available input, publish all final results, then stop. There is no time limit while the job makes progress. Incomplete windows stay open for the next run."`
 	Relist         time.Duration   `commands:"run coordinator replay" help:"For functions that receive S3 notifications: list watched S3 folders in full only this often." placeholder:"DURATION"`
 	Drain          bool            `commands:"run plan check" help:"Read no new input: process and publish everything committed, then stop. A changed job can then resume."`
-	Checkpoint     time.Duration   `commands:"run coordinator replay" help:"Checkpoint interval (default 1s; in a large cluster, 1s for every eight workers)." placeholder:"DURATION"`
+	Checkpoint     time.Duration   `commands:"run coordinator replay" help:"Checkpoint interval (default 1s; in a large cluster, 1s for every eight workers). It grows while the job is behind." placeholder:"DURATION"`
 	MinCheckpoint  time.Duration   `commands:"run coordinator replay" help:"Shortest time between the checkpoints that fresh reads request ahead of the interval (default: no limit)." placeholder:"DURATION"`
 	Partitions     int             `commands:"run coordinator replay plan check" help:"Number of keyed partitions of a new run (default 1024). A resumed run keeps its partition count." placeholder:"N"`
 	Retain         int             `commands:"run coordinator replay" help:"Number of earlier checkpoints to retain as restore points (default ${default}); 0: none." default:"3" placeholder:"N"`

@@ -70,7 +70,7 @@ func (c *changeBuffer) markDirty(slots []uint32) {
 	now, number := c.rounds.Current()
 	first, marked, oldest := len(now.slots), c.marked, c.rounds.Oldest
 	for _, s := range slots {
-		if m := marked[s]; m < oldest && c.rounds.NeedsEntry(m) {
+		if marked[s] < oldest {
 			marked[s] = number
 			now.slots = append(now.slots, s)
 		}
@@ -167,6 +167,9 @@ func (c *changeBuffer) emitChanges(r *oldResults, out operator.Collector) error 
 	old := r.old.Build()
 	defer release(old)
 	slots, oldRows := r.slots, r.oldRows
+	if len(slots) > 4*operator.EmitRows && len(slots) > c.rounds.Size {
+		slots, oldRows = c.inHashOrder(r)
+	}
 	for len(slots) > 0 {
 		n, err := c.compute(slots)
 		if err != nil {
@@ -178,6 +181,26 @@ func (c *changeBuffer) emitChanges(r *oldResults, out operator.Collector) error 
 		slots, oldRows = slots[n:], oldRows[n:]
 	}
 	return nil
+}
+
+// inHashOrder returns the groups of a large round, roughly sorted by hash. A join in the same lane
+// then makes one pass over its runs.
+func (c *changeBuffer) inHashOrder(r *oldResults) (slots []uint32, oldRows []int32) {
+	const bits = 12 // enough for a lane with a small share of the hashes
+	buckets, starts := make([]uint16, len(r.slots)), make([]int32, 1<<bits+1)
+	for i, s := range r.slots {
+		buckets[i] = uint16(c.op.keys.Hash(s) >> (64 - bits))
+		starts[buckets[i]+1]++
+	}
+	for b := range 1 << bits {
+		starts[b+1] += starts[b]
+	}
+	slots, oldRows = make([]uint32, len(buckets)), make([]int32, len(buckets))
+	for i, b := range buckets {
+		slots[starts[b]], oldRows[starts[b]] = r.slots[i], r.oldRows[i]
+		starts[b]++
+	}
+	return slots, oldRows
 }
 
 // tallyChanges is like emitChanges, but only counts the results that have appeared or disappeared.

@@ -32,9 +32,6 @@ type hashAggregate struct {
 	stepsFrom, stepSize int
 }
 
-// maxBufferedGroups bounds the groups whose changes wait for a barrier, and so the delay of its checkpoint.
-const maxBufferedGroups = 1 << 20
-
 const (
 	cachedGroups = 1 << 17 // a larger table exceeds the CPU's cache and TLB
 	warmGroups   = 64      // this many scattered groups still fit into both
@@ -62,7 +59,7 @@ func newHashAggregate(n *operator.Node, lane operator.Lane) (operator.Operator, 
 	}
 	r.unbuffered = r.tally != nil && !n.In[0].Changelog && !aggs.MayFail()
 	r.changed, err = newChangeBuffer(n, r)
-	r.changed.rounds.Budget = int(min(maxBufferedGroups, lane.Store.RowBudget()/2))
+	r.changed.rounds.Expand(lane)
 	if n.Spec.Bounded { // the only flush is at the end
 		r.SetRoundSize(math.MaxInt)
 	}

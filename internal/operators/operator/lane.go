@@ -2,6 +2,7 @@ package operator
 
 import (
 	"context"
+	"sync/atomic"
 	"time"
 
 	"github.com/sabot-stream/sabot/connectors"
@@ -27,6 +28,8 @@ type Lane struct {
 	// Limit bounds the operator's expressions. The operator also checks it during work that may take
 	// long without emitting a row. It may be nil.
 	Limit kernel.Limit
+	// LargeSteps is set while the job is behind, so that changes may wait for longer. It may be nil.
+	LargeSteps *atomic.Bool
 	// Import is set if the operator's first input is an import.
 	Import ImportedTable
 	// Aggregation returns the operator of Node.Groups. It must not be called before the first
@@ -51,6 +54,9 @@ type Lane struct {
 	// other operators, and where nothing is committed.
 	Log func(key, row []byte, copies int64)
 }
+
+// TakesLargeSteps returns the current value of LargeSteps.
+func (l *Lane) TakesLargeSteps() bool { return l.LargeSteps != nil && l.LargeSteps.Load() }
 
 // ClosedAt returns Closed, or base.NoTime if the input has never ended.
 func (l Lane) ClosedAt() base.Time {

@@ -2,30 +2,43 @@ package operator_test
 
 import (
 	"math/rand/v2"
+	"sync/atomic"
 	"testing"
 
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
+	"github.com/sabot-stream/sabot/objstate"
 )
 
 type keyList struct{ keys []int }
 
 func (l *keyList) ChangedKeys() int { return len(l.keys) }
 
-// The queue grows only if that saves work, and never beyond its budget.
-func TestRoundsGrowIfKeysRepeat(t *testing.T) {
-	const size, budget, changes = 8, 4000, 40_000
+// The queue follows the size of the job's steps, and never exceeds the memory.
+func TestRoundsHoldMoreInLargeSteps(t *testing.T) {
+	const size, changes = 8, 40_000
 	for _, c := range []struct {
 		name                string
+		isLarge             bool
+		memory              int64
 		keys                int
 		mostBuffered, emits int // upper bounds
 	}{
-		{"keys never repeat", 1 << 40, 33 * size, changes},
-		{"all keys fit into the budget", 2000, 2000, 3000},
-		{"keys exceed the budget", 8000, budget + size, changes * 2 / 3},
+		{"few keys", false, 1 << 30, 1000, 1000, 1000},
+		{"small steps", false, 1 << 30, 4000, 128 * size, changes},
+		{"large steps", true, 1 << 30, 4000, 4000, 4000},
+		{"keys never repeat", true, 1 << 30, 1 << 40, 512 * size, changes},
+		{"little memory", true, 1 << 20, 4000, 512, changes},
 	} {
+		store, err := objstate.NewStore(objstate.Options{Memory: objstate.NewMemory(c.memory)})
+		if err != nil {
+			t.Fatal(err)
+		}
+		lane := operator.Lane{Store: store, LargeSteps: new(atomic.Bool)}
+		lane.LargeSteps.Store(c.isLarge)
 		rounds := operator.NewRounds(func() *keyList { return &keyList{} })
-		rounds.Size, rounds.Budget = size, budget
+		rounds.Size = size
+		rounds.Expand(lane)
 		marked, random := map[int]uint32{}, rand.New(rand.NewPCG(1, 1))
 		buffered, mostBuffered, emits := 0, 0, 0
 		emit := func(l *keyList) error {
@@ -44,9 +57,6 @@ func TestRoundsGrowIfKeysRepeat(t *testing.T) {
 			for many := rounds.Grown(len(round.keys)); many; many = rounds.Overflows() {
 				_, _ = rounds.FlushSome(emit) // emit never fails
 			}
-		}
-		if c.keys > changes && buffered > size {
-			t.Errorf("%s: %d keys are still buffered, want at most one round", c.name, buffered)
 		}
 		_ = rounds.Flush(emit)
 		if buffered != 0 || mostBuffered > c.mostBuffered || emits > c.emits {

@@ -27,7 +27,8 @@ type updatingTop struct {
 	store   *objstate.Store
 	rows    *rowstore.Sorted
 	pending *objstate.Changes
-	most    int // the number of pending changes at which they are applied
+	most    int         // the number of pending changes at which they are applied
+	isLarge func() bool // the job takes large steps
 	// thresholds is indexed by key slot, and serves only changelogs. If a key is marked as cached,
 	// the rows with a greater prefix are outside its result.
 	thresholds []uint64
@@ -43,6 +44,8 @@ type updatingTop struct {
 const (
 	// Applying maxPendingChanges takes some ten milliseconds, by which it may delay a checkpoint.
 	maxPendingChanges = 1 << 17
+	// largePendingChanges replaces it while the job is behind.
+	largePendingChanges = 1 << 20
 	// Reading a result of up to shortResult rows is cheaper than remembering its threshold.
 	shortResult = 16
 )
@@ -51,6 +54,7 @@ func newUpdatingTop(n *operator.Node, lane operator.Lane) *updatingTop {
 	spec, keys := n.Spec.Top, lane.Store.Keys()
 	t := &updatingTop{store: lane.Store, rows: rowstore.NewSorted(keys, n.Spec.Name, SortedOrder(spec, n.In[0]))}
 	t.pending, t.most = t.rows.Changes(), maxPendingChanges
+	t.isLarge = lane.TakesLargeSteps
 	t.ranking = newRanking(spec, keys, t.rows.Cols, t.rows.Order, rowstore.NewChangeBuilder(n.Out))
 	if !n.In[0].Changelog {
 		t.bounds = newRankBounds(n, keys, t.rows.Order)
@@ -73,7 +77,11 @@ func (t *updatingTop) Batch(_ int, b *batch.Batch, out operator.Collector) error
 	}
 	t.rows.Bind(b, rows)
 	t.written = t.rows.Stage(t.pending, b, t.written)
-	if int64(t.pending.Len()) < max(int64(t.longest), min(int64(t.most), t.store.RowBudget())) {
+	most := t.most
+	if t.isLarge() && t.bounds == nil { // Bounds tighten only when changes are applied.
+		most = largePendingChanges
+	}
+	if int64(t.pending.Len()) < max(int64(t.longest), min(int64(most), t.store.RowBudget())) {
 		return nil
 	}
 	return t.Flush(out)
@@ -93,7 +101,7 @@ func (t *updatingTop) FlushEarly(out operator.Collector) error { return t.Flush(
 
 // FlushSome implements Flusher. The barrier itself applies a few changes soon enough.
 func (t *updatingTop) FlushSome(out operator.Collector) (more bool, err error) {
-	if t.pending.Len() < max(t.longest, t.most/8) {
+	if t.isLarge() || t.pending.Len() < max(t.longest, t.most/8) {
 		return false, nil
 	}
 	return false, t.Flush(out)

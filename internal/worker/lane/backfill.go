@@ -73,6 +73,7 @@ func (l *keyedLane) backfill(hasInput bool) (stepped bool, err error) {
 		return false, err
 	}
 	now := l.clock.Now()
+	l.catchUp.step(now)
 	l.backfillAt = now.Add(now.Sub(began))
 	l.dirty.Store(true)
 	if !n.unfinished() {

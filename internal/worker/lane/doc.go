@@ -9,8 +9,8 @@
 //   - At a KeyBy, a shuffleNode hands the rows to an exchange.Sender, which routes them by key
 //     hash.
 //   - keyedLane.run takes them from its inbox and runs the next chain. Stateful operators, such as
-//     joins, update their operatorState in memory. If that state is in a remote bucket, a gatherer
-//     first merges the waiting batches, and a prefetcher downloads the blocks that they need.
+//     joins, update their operatorState in memory. If the job is behind, or that state is in a remote
+//     bucket, a gatherer first collects the batches. A prefetcher downloads the blocks that they need.
 //   - A sinkNode buffers the results until the next snapshot. Nothing is durable or visible yet.
 //
 // # Snapshots

@@ -1,6 +1,9 @@
 package lane
 
 import (
+	"encoding/binary"
+	"errors"
+	"math/rand/v2"
 	"testing"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -14,7 +17,7 @@ import (
 func TestWaitingRowsCountAsState(t *testing.T) {
 	op, memory := &flushCounter{}, objstate.NewMemory(1<<20)
 	l := newBufferingLane(op, nil)
-	l.missed = true
+	l.isPaged = true
 	l.gatherer = &gatherer{lane: l, set: &Set{}, memory: memory, waiting: make([][]*batch.Batch, 1), limit: 1 << 19}
 	for range 2 {
 		b := batch.New(arrow.NewSchema(nil, nil), nil, 1, nil)
@@ -31,5 +34,76 @@ func TestWaitingRowsCountAsState(t *testing.T) {
 	}
 	if memory.Used() != 0 || len(op.batches) != 1 {
 		t.Errorf("at the barrier, %d bytes are charged, and %d batches have passed", memory.Used(), len(op.batches))
+	}
+}
+
+// numberedRows returns a batch with n random keys of a pool. The times number its rows from first on.
+func numberedRows(r *rand.Rand, keys, first, n int) *batch.Batch {
+	b := batch.New(arrow.NewSchema(nil, nil), nil, n, nil)
+	b.Keys.Offsets = []int32{0}
+	for i := range n {
+		b.Keys.Bytes = binary.BigEndian.AppendUint32(b.Keys.Bytes, uint32(r.IntN(keys)))
+		b.Keys.Offsets = append(b.Keys.Offsets, int32(len(b.Keys.Bytes)))
+		b.Times = append(b.Times, int64(first+i))
+	}
+	b.Hashes = rowkey.Hash(b.Keys, nil)
+	return b
+}
+
+func TestPiecesAscendAndKeepTheOrderOfEachKey(t *testing.T) {
+	r := rand.New(rand.NewPCG(1, 1))
+	for _, keys := range []int{1, 50, 1 << 20} {
+		var step []*batch.Batch
+		rows := 0
+		for rows < 2*stepRows {
+			step = append(step, numberedRows(r, keys, rows, 1+r.IntN(pieceRows)))
+			rows += step[len(step)-1].Len()
+		}
+		next, highest := map[uint64]int64{}, uint64(0)
+		for _, piece := range cutByHash(step) {
+			b, err := batch.Concat(piece)
+			if err != nil || b.Len() > 2*pieceRows {
+				t.Fatalf("%d keys: got a piece that is too large, or the error %v", keys, err)
+			}
+			floor := highest
+			for i, h := range b.Hashes {
+				if h < floor || b.Times[i] < next[h] {
+					t.Fatalf("%d keys: row %d is out of order", keys, b.Times[i])
+				}
+				next[h], highest = b.Times[i]+1, max(highest, h)
+			}
+			rows -= b.Len()
+			b.Release()
+		}
+		if rows != 0 {
+			t.Errorf("%d keys: %d rows are missing", keys, rows)
+		}
+	}
+}
+
+func TestWhenALaneHoldsRows(t *testing.T) {
+	for _, c := range []struct{ isLarge, hasRuns, isPaged, hasTimers, holds bool }{
+		{hasRuns: true},
+		{isLarge: true},
+		{isLarge: true, hasRuns: true, holds: true},
+		{isPaged: true, holds: true},
+		{isLarge: true, isPaged: true, hasTimers: true},
+	} {
+		op := &flushCounter{}
+		l := newBufferingLane(op, nil)
+		l.isPaged = c.isPaged
+		if c.hasTimers {
+			l.tickers = l.nodes
+		}
+		l.gatherer = &gatherer{lane: l, set: &Set{}, waiting: make([][]*batch.Batch, 1), limit: 1 << 19, hasRuns: c.hasRuns}
+		l.gatherer.set.SetLargeSteps(c.isLarge)
+		b := numberedRows(rand.New(rand.NewPCG(1, 1)), 1, 0, 1)
+		if err := errors.Join(l.receive(exchange.Event{Batch: b}, b), l.gatherer.idle()); err != nil {
+			t.Fatal(err)
+		}
+		if holds := len(op.batches) == 0; holds != c.holds {
+			t.Errorf("%+v: %d batches have passed", c, len(op.batches))
+		}
+		l.gatherer.drop()
 	}
 }

@@ -302,9 +302,14 @@ func (l *lane) hasStepToEmit() bool {
 // No row waits for that join, so the steps would otherwise grow without limit if it is slower than the sources.
 const maxRowsAhead = 1 << 19
 
-// noteExported counts rows of the lane towards maxRowsAhead.
+// maxStepRows is the number of such rows that end a long checkpoint interval. Joining them at the barrier
+// may take far longer than reading them.
+const maxStepRows = 1 << 21
+
+// noteExported counts rows of the lane towards maxRowsAhead and maxStepRows.
 func (l *keyedLane) noteExported(rows int) {
 	if l.rowsAhead += rows; l.rowsAhead > maxRowsAhead && len(l.exports) > 0 {
 		l.backpressure.aheadOf.Store(uint64(l.passed))
+		l.hasFullStep.Store(l.rowsAhead > maxStepRows)
 	}
 }

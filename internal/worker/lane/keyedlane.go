@@ -27,6 +27,7 @@ type keyedLane struct {
 	wake         chan struct{} // signaled after a commit and before a barrier
 	ticked       atomic.Bool   // the timers that were due at startup have fired
 	behind       atomic.Bool   // backfilling, for other goroutines
+	catchUp      catchUp       // of the backfills
 	flushedAt    time.Time     // see flushUrgent
 	backfillAt   time.Time     // before this time, input takes precedence over backfills
 
@@ -36,6 +37,7 @@ type keyedLane struct {
 	delayed map[int]base.Time
 
 	rowsAhead   int           // since the last barrier; see maxRowsAhead
+	hasFullStep atomic.Bool   // see maxStepRows
 	copying     *part         // the lane's part of the last snapshot, until all its state is copied
 	mayBuffer   bool          // the snapshotter waits until the lane is prepared for a barrier
 	prepares    int           // early flush steps taken for the next barrier
@@ -62,6 +64,8 @@ func (l *keyedLane) run(ctx context.Context) (err error) {
 			if err := l.take(ev); err != nil {
 				return err
 			}
+		} else if err := l.gatherer.idle(); err != nil {
+			return err
 		}
 		stepped, err := l.backfill(ok)
 		if err != nil {
@@ -133,6 +137,7 @@ func (l *keyedLane) announce() error {
 func (l *keyedLane) take(ev exchange.Event) error {
 	if ev.Barrier != 0 {
 		l.rowsAhead = 0
+		l.hasFullStep.Store(false)
 		if err := l.activateForImports(); err != nil {
 			return err
 		}
@@ -371,6 +376,7 @@ func (l *keyedLane) scheduleTick(n *node) (time.Duration, bool) {
 
 // wait waits for input, a commit, the next processing-time timer, or the end of the context.
 func (l *keyedLane) wait(ctx context.Context) {
+	l.catchUp.stall(l.clock.Now())
 	var next time.Duration
 	some := false
 	for _, n := range l.tickers {

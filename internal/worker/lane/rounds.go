@@ -153,6 +153,7 @@ func (l *sourceLane) showAwaited() {
 // noteRead records whether the splits of one reader have reached the end of the open round, after
 // they have consumed the result of a Read. The first split holds the probe.
 func (l *sourceLane) noteRead(splits []*activeSplit, hasRecords bool) {
+	l.noteBacklogs(splits, hasRecords)
 	p := &splits[0].probe
 	wasReached := p.reached && !p.copies
 	if p.reader != nil {

@@ -221,6 +221,10 @@ func (l *sourceLane) pause(ctx context.Context, why waitReason, d time.Duration,
 	if why == forBackpressure || l.dirty.Load() || l.rounds.hasMoved.Load() { // an empty poll alone is no work
 		l.progress.worked()
 	}
+	now := l.clock.Now()
+	for _, in := range l.inputs {
+		in.catchUp.stall(now)
+	}
 	var due <-chan time.Time
 	if d > 0 {
 		t := l.clock.NewTimer(d)

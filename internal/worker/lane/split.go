@@ -32,9 +32,10 @@ import (
 // sourceInput is one source as read by one lane.
 type sourceInput struct {
 	name         string
-	table        string              // for messages; see plan.SourceSpec.Table
-	hidden       bool                // readers see none of its results before it has caught up
-	isSkipped    bool                // the open round does not wait for it
+	table        string // for messages; see plan.SourceSpec.Table
+	hidden       bool   // readers see none of its results before it has caught up
+	isSkipped    bool   // the open round does not wait for it
+	catchUp      catchUp
 	downstream   func() []*plan.Node // the source and the nodes that it feeds; nil for a mirrored table
 	index        int                 // among the sources of the job
 	spec         *plan.SourceSpec

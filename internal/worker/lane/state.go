@@ -77,9 +77,9 @@ func (s *operatorState) feed(in int, b *batch.Batch) error {
 // lanes.
 func (s *operatorState) feedPaged(in int, b *batch.Batch) error {
 	defer b.Release()
+	s.lane.isPaged = true
 	for rows := selectedRows(b, true); len(rows) > 0; {
 		fetched, missed := s.prefetcher.load(b, rows)
-		s.lane.missed = s.lane.missed || missed
 		var err error
 		if n := s.Admit(fetched); n == b.Len() {
 			b.Retain()

@@ -167,6 +167,7 @@ func (b *builder) target(ctx context.Context, n *planner.Node, l *lane, to map[i
 	}
 	op, err := kind.Open(&n.Node, operator.Lane{
 		Limit:       limit,
+		LargeSteps:  &b.set.largeSteps,
 		Import:      imported,
 		Log:         log,
 		Aggregation: func() operator.Replayer { return l.nodeNamed(n.StateOwner()).op.(operator.Replayer) },
