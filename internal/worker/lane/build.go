@@ -33,6 +33,7 @@ func New(ctx context.Context, opt Options, manifest *pb.Manifest, group uint32) 
 		progress:  newProgress(opt.Notify),
 	}
 	s.backpressure.memory = opt.Memory
+	s.needsInterval = slices.ContainsFunc(opt.Graph.Nodes, needsInterval)
 	s.backpressure.held.limit = backlogOf(opt.Memory)
 	s.forClients = clientOperators(opt.Graph.Plan)
 	s.congestion.graph = opt.Graph

@@ -6,7 +6,11 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/plan/udf"
+	"github.com/sabot-stream/sabot/internal/planner"
 )
 
 // A job whose results are all behind takes large steps; see package coord. The lanes supply the
@@ -84,6 +88,9 @@ func (l *sourceLane) noteBacklogs(splits []*activeSplit, hasRecords bool) {
 		continues := func(other *activeSplit) bool { return other.in == s.in && other.hasBacklog() }
 		switch {
 		case !s.hasBacklog():
+			if hasRecords && !s.isBehind() {
+				l.hasLiveRows.Store(true)
+			}
 			if c.isActive() && !slices.ContainsFunc(l.splits, continues) {
 				c.end()
 			}
@@ -122,8 +129,20 @@ func (s *Set) Backlogs(now time.Time) (all []*pb.Backlog) {
 // KeepsInterval returns the value of pb.Progress.KeepsInterval.
 func (s *Set) KeepsInterval() bool {
 	_, expectsSync := s.snapshots.bulk.limit()
-	return expectsSync || s.progress.window != nil ||
-		slices.ContainsFunc(s.keyed, func(l *keyedLane) bool { return l.hasFullStep.Load() })
+	hasFullStep := func(l *keyedLane) bool { return l.hasFullStep.Load() }
+	if expectsSync || s.needsInterval || slices.ContainsFunc(s.keyed, hasFullStep) {
+		return true
+	}
+	// One lagging partition must not delay the rows of the others, unless nobody can see them yet.
+	hasLiveRows := func(l *sourceLane) bool { return l.hasLiveRows.Load() }
+	return slices.ContainsFunc(s.sources, hasLiveRows) && !checkpoint.HasUnfinishedResults(s.manifest.Load())
+}
+
+// needsInterval reports whether an operator rules out long checkpoint intervals. The senders of a transient
+// source wait for each commit, and a replay would repeat external calls.
+func needsInterval(n *planner.Node) bool {
+	_, isCall := n.Spec.Impl.(*udf.External)
+	return isCall || (n.Spec.Source != nil && connectors.OfSource(n.Spec.Impl).Transient)
 }
 
 // SetLargeSteps makes the lanes hold rows and changes for longer, or stop doing so.

@@ -4,7 +4,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/base/clock"
 	"github.com/sabot-stream/sabot/internal/plan"
 )
 
@@ -49,5 +51,20 @@ func TestAStalledBacklogIsNotReported(t *testing.T) {
 	c.step(later)
 	if age, ok := c.age(later); !ok || age != 2*maxStall {
 		t.Errorf("after another step, got the age %s and %t, want %s", age, ok, 2*maxStall)
+	}
+}
+
+func TestASplitThatKeepsUpKeepsTheInterval(t *testing.T) {
+	in := &sourceInput{name: "topic", spec: &plan.SourceSpec{}}
+	lagging, live := &activeSplit{in: in, reached: 1}, &activeSplit{in: in, reached: 1}
+	lagging.lagger.Store(new(connectors.Lagger(constantLag{Rows: largeStepRows})))
+	l := &sourceLane{clock: clock.Real(), inputs: []*sourceInput{in}, splits: []*activeSplit{lagging, live}}
+	set := &Set{sources: []*sourceLane{l}, snapshots: newSnapshotter(false, clock.Real(), nil)}
+	set.manifest.Store(&pb.Manifest{})
+	for _, s := range l.splits {
+		l.noteBacklogs([]*activeSplit{s}, true)
+		if got := set.Backlogs(time.Now()); len(got) != 1 || set.KeepsInterval() != (s == live) {
+			t.Errorf("live: %t; got the backlogs %v, and KeepsInterval is %t", s == live, got, set.KeepsInterval())
+		}
 	}
 }

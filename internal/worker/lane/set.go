@@ -77,6 +77,7 @@ type Set struct {
 	backpressure  backpressure
 	congestion    congestion
 	gathered      atomic.Int64 // the bytes that the gatherers of all lanes hold
+	needsInterval bool         // see the function
 	largeSteps    atomic.Bool  // as in pb.Steps
 	progress      *progress
 	journal       *udf.Journal // nil unless an invocation calls external functions

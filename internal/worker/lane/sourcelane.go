@@ -49,6 +49,7 @@ type sourceLane struct {
 	found        uint64        // discovery count that splits reflects
 	awaited      bool          // a backfill waits for a checkpoint at which the lane has caught up
 	rounds       laneRounds
+	hasLiveRows  atomic.Bool // since the last barrier, from a split that keeps up
 }
 
 // replayHook is the interface through which a source lane drives a replay of dead letters.
@@ -323,6 +324,7 @@ func (l *sourceLane) snapshot(n exchange.Snapshot) error {
 	if err := l.advance(); err != nil { // other lanes may have raised the watermark
 		return err
 	}
+	l.hasLiveRows.Store(false)
 	l.rounds.hasRows = false
 	l.rounds.hasMoved.Store(false)
 	defersLookups := slices.ContainsFunc(l.splits, l.gate.isPartial)
