@@ -285,9 +285,18 @@ func (e *explanation) splits() {
 	var unstarted []SplitStatus
 	var lowest *SplitStatus
 	started, mayBeEmpty := false, e.tablesThatMayBeEmpty()
+	isUntimed, isBusy := map[string]bool{}, map[uint32]bool{}
+	for _, s := range e.Splits {
+		isUntimed[s.Source] = isUntimed[s.Source] || (s.Rows > 0 && !s.Started)
+		if s.Rows > 0 && s.Still > 0 && s.Still < stuckAfter {
+			isBusy[s.Group] = true
+		}
+	}
 	for i, s := range e.Splits {
 		switch {
 		case !s.reading() || e.fails[s.Source] || e.calls[s.Group] || mayBeEmpty[s.Source]:
+		case isUntimed[s.Source] && !s.Started && (s.LagRows == 0 || isBusy[s.Group]):
+			// Without event times, nothing waits for an empty partition, or for a file in the queue.
 		case !s.Started && s.Rows == 0 && s.Still >= stuckAfter:
 			unstarted = append(unstarted, s)
 		case s.Started:

@@ -53,6 +53,12 @@ func healthyStatus() Status {
 	return s
 }
 
+// untimedSplits removes the watermarks, and leaves the second split unread.
+func untimedSplits(s *Status) {
+	s.Splits[0].Started = false
+	s.Splits[1].Started, s.Splits[1].Rows, s.Splits[1].Still = false, 0, 15*time.Second
+}
+
 func TestWhy(t *testing.T) {
 	const sec = time.Second
 	const windowsStayOpen = `the last windows of "hourly" stay open, because no row has arrived for 1m10s. ` +
@@ -181,6 +187,16 @@ func TestWhy(t *testing.T) {
 		"a split without event times": {change: func(s *Status) {
 			s.Splits[1].Started, s.Splits[1].Still = false, 15*sec
 		}},
+		"a file without event times waits for its turn": {change: func(s *Status) {
+			untimedSplits(s)
+			s.Splits[0].Group = s.Splits[1].Group
+		}},
+		"a partition without event times is empty": {change: func(s *Status) {
+			untimedSplits(s)
+			s.Splits[1].LagRows = 0
+		}},
+		"a split without event times hangs": {untimedSplits,
+			[]string{`split "b" of source "src" at w1 has returned no row for 15s`}, nil},
 		"a split holds the watermark": {func(s *Status) { s.Splits[1].WatermarkUs, s.Splits[1].Still = 50e6, 15*sec },
 			[]string{`split "b" of source "src" at w1 has held the watermark at 1970-01-01T00:00:50Z for 15s`}, nil},
 		"a split without rows holds the watermark": {func(s *Status) {
