@@ -15,7 +15,6 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/vector"
 	"github.com/sabot-stream/sabot/internal/base"
-	"github.com/sabot-stream/sabot/internal/base/clock"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/view"
 )
@@ -119,8 +118,8 @@ func permanent(err error) error {
 
 // Wait sleeps until some rows may differ from those in a commit of the cache, until an outage begins,
 // or until ctx ends. It returns the last commit up to which the rows have not changed. It calls
-// keepAlive before it sleeps and then twice a minute, and returns if that reports false.
-func (w *Watch) Wait(ctx context.Context, commit *view.View, subsets []*Subset, keepAlive func() bool) (
+// maySleep as soon as no outage can go unnoticed, and returns if that reports false.
+func (w *Watch) Wait(ctx context.Context, commit *view.View, subsets []*Subset, maySleep func() bool) (
 	unchanged *view.View) {
 	s := &sleeper{woken: make(chan struct{}), unchanged: commit}
 	for _, subset := range subsets {
@@ -134,7 +133,11 @@ func (w *Watch) Wait(ctx context.Context, commit *view.View, subsets []*Subset, 
 	if !w.add(s, commit) {
 		return commit
 	}
-	for keepAlive() && s.sleep(ctx) {
+	if maySleep() {
+		select {
+		case <-s.woken:
+		case <-ctx.Done():
+		}
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -155,21 +158,6 @@ func (w *Watch) add(s *sleeper, commit *view.View) bool {
 		w.ahead[s] = commit
 	}
 	return true
-}
-
-const keepAliveInterval = 30 * time.Second
-
-// sleep reports whether a whole keepAliveInterval has passed.
-func (s *sleeper) sleep(ctx context.Context) bool {
-	timer := clock.Real().NewTimer(keepAliveInterval)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return true
-	case <-s.woken:
-	case <-ctx.Done():
-	}
-	return false
 }
 
 // list adds a sleeper that has the rows of w.at. It requires the lock.

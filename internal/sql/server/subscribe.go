@@ -10,8 +10,8 @@ import (
 	"github.com/sabot-stream/sabot/internal/sql/session"
 )
 
-// heartbeatInterval is how long a subscription may be silent. Only a write shows that its client
-// has left.
+// heartbeatInterval is the silence after which Idle writes a message. Usually watchPeer notices that a
+// client has left. If the client has filled the read buffer first, only a write shows it.
 const heartbeatInterval = 5 * time.Second
 
 // outputFor returns the output that suits a statement.

@@ -30,7 +30,7 @@ type LiveOutput interface {
 	Output
 	// Commit follows the rows of each checkpoint. The output must pass them on.
 	Commit() error
-	// Idle is called before the subscription waits, and at least twice a minute. The output must pass
+	// Idle is called before the subscription waits, and at least once an hour. The output must pass
 	// on any warnings. An error ends the subscription.
 	Idle() error
 }

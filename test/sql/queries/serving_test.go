@@ -335,6 +335,11 @@ func TestSubscriberSleepsThroughOtherChanges(t *testing.T) {
 			changed.next("insert,2")
 			other.next("insert,3")
 			synctest.Wait()
+			idles := other.idles.Load()
+			time.Sleep(time.Minute)
+			if woken := other.idles.Load() - idles; woken > 0 {
+				t.Errorf("%s: a minute without changes has woken a subscriber %d times", name, woken)
+			}
 			bank.book(map[int]int{1: 5})
 			checkpoint := changed.next("delete,2", "insert,7")
 			synctest.Wait()

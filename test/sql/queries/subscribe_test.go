@@ -64,6 +64,7 @@ type subscriber struct {
 	ended    chan error
 	warnings chan string
 	read     *atomic.Int64 // rows
+	idles    atomic.Int64  // calls of Idle
 }
 
 func (s *subscriber) Commit() error {
@@ -73,7 +74,10 @@ func (s *subscriber) Commit() error {
 	return err
 }
 
-func (*subscriber) Idle() error { return nil }
+func (s *subscriber) Idle() error {
+	s.idles.Add(1)
+	return nil
+}
 
 func subscribe(t *testing.T, db *session.DB, statement string) *subscriber {
 	s := &subscriber{t: t, commits: make(chan string, 100), ended: make(chan error, 1)}
