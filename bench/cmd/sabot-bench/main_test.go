@@ -301,6 +301,10 @@ func TestBenchApp(t *testing.T) {
 	if got["with writes, join, prepared: CPU time"].Value == 0 {
 		t.Errorf("the figures of reads are %+v", got)
 	}
+	got = bench(t, "app", "--postgres", url, "--rows=3000", "--views=4", "--follow=3", "--json")
+	if got["3 subscribers: median CPU time"].Value == 0 || got["3 subscribers: peak RSS"].Value == 0 {
+		t.Errorf("the figures of subscribers are %+v", got)
+	}
 	got = bench(t, "app", "--postgres", url, "--rows=3000", "--views=4", "--refresh=200ms", "--json")
 	if got["CPU time"].Value == 0 || got["CPU time"].Baseline == 0 {
 		t.Errorf("the figures of refreshes are %+v", got)

@@ -33,7 +33,8 @@ type Application struct {
 	Rate     int           `default:"50" help:"Transactions per second."`
 	Reads    int           `help:"Instead of edits, measure this many warm reads of each kind. PostgreSQL must run on this machine." placeholder:"N"`
 	Refresh  time.Duration `help:"Instead of edits, compare with a REFRESH at this interval. PostgreSQL must run on this machine." placeholder:"DURATION"`
-	Profile  string        `help:"File for the CPU profile of the server of --reads."`
+	Follow   []int         `help:"Instead of edits, measure a server with each of these numbers of subscribers." placeholder:"N"`
+	Profile  string        `help:"File for the CPU profile of the server of --reads or --follow."`
 	JSON     bool          `help:"Print the figures as JSON."`
 }
 
@@ -71,6 +72,9 @@ func (o Application) Bench(ctx context.Context, program []string, w io.Writer) (
 	if o.Reads > 0 && (o.Rows < 3000 || o.Views < 4) {
 		return errors.New("with --reads, --rows must be at least 3000, and --views at least 4")
 	}
+	if o.Follow != nil && (slices.Min(o.Follow) < 1 || slices.Max(o.Follow) > min(o.Rows/3, followedRows)) {
+		return fmt.Errorf("--follow must be between 1 and a third of --rows, and at most %d", followedRows)
+	}
 	database, drop, err := createDatabase(ctx, o.Postgres)
 	if err != nil {
 		return fmt.Errorf("prepare PostgreSQL: %w", err)
@@ -91,8 +95,14 @@ func (o Application) Bench(ctx context.Context, program []string, w io.Writer) (
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
 	store, folder := objstore.Bucket(mem.New()), filepath.Join(dir, "bucket")
-	if o.Reads > 0 { // The server is another process.
-		script += "\nCREATE MATERIALIZED VIEW small AS " + smallQuery
+	if o.Reads > 0 {
+		script += "\nCREATE MATERIALIZED VIEW small AS " + smallQuery + ";"
+	}
+	if o.Follow != nil {
+		script += fmt.Sprintf("\nCREATE MATERIALIZED VIEW followed AS SELECT id, status FROM orders WHERE id <= %d;",
+			followedRows)
+	}
+	if o.Reads > 0 || o.Follow != nil { // The server is another process.
 		if store, err = file.Open(folder, file.Options{}); err != nil {
 			return err
 		}
@@ -115,6 +125,9 @@ func (o Application) Bench(ctx context.Context, program []string, w io.Writer) (
 	}
 	if o.Reads > 0 {
 		return errors.Join(a.measureReads(ctx, folder, program, w), a.verify(ctx))
+	}
+	if o.Follow != nil {
+		return errors.Join(a.measureSubscribers(ctx, folder, program, w), a.verify(ctx))
 	}
 	if o.Refresh > 0 {
 		return errors.Join(a.measureRefreshes(ctx, w), a.verify(ctx))
@@ -262,6 +275,23 @@ func (a *application) measureReads(ctx context.Context, bucket string, program [
 	err := reads.Bench(ctx, w)
 	isOver.Store(true)
 	return errors.Join(err, writes.Wait())
+}
+
+const followedRows = 100_000
+
+// measureSubscribers changes one row at a time, so that only one subscriber has anything to do.
+func (a *application) measureSubscribers(ctx context.Context, bucket string, program []string, w io.Writer) error {
+	subscribers := lookups.Subscribers{Bucket: bucket, Network: modelOfS3(), Changes: 30, Program: program,
+		Profile: a.Profile, JSON: a.JSON, Query: "SELECT id, status FROM bench.followed WHERE id = %d"}
+	subscribers.Change = func(ctx context.Context) error {
+		return execute(ctx, a.database, "UPDATE orders SET status = (status + 1) % 5 WHERE id = 1")
+	}
+	for _, n := range a.Follow {
+		if err := subscribers.Bench(ctx, n, w); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // transact changes random orders with one of their items.
