@@ -1,6 +1,7 @@
 package lane
 
 import (
+	"slices"
 	"sync"
 	"time"
 
@@ -55,12 +56,12 @@ func chunkRows(rowsPerSecond int) int {
 }
 
 // aligner implements watermark alignment, as in Flink: a source lane that is far ahead in event
-// time waits for the slowest lane. This bounds the number of open windows.
+// time waits for the slowest lane of the same track. This bounds the number of open windows.
 type aligner struct {
 	mu      sync.Mutex
-	next    []base.Time   // each lane's next watermark; base.EndOfTime if it has nothing to read
-	step    []base.Time   // largest recent advance of each lane in one read
-	changed chan struct{} // closed and replaced when a lane moves
+	next    [trackCount][]base.Time // each lane's next watermark; base.EndOfTime if it has nothing to read
+	step    [trackCount][]base.Time // largest recent advance of each lane in one read
+	changed chan struct{}           // closed and replaced when a lane moves
 }
 
 // A lane may lead by minSlack or by stepSlack reads, whichever is more.
@@ -70,42 +71,43 @@ const (
 )
 
 func newAligner(lanes int) *aligner {
-	a := &aligner{next: make([]base.Time, lanes), step: make([]base.Time, lanes), changed: make(chan struct{})}
-	for i := range a.next {
-		a.next[i] = base.NoTime
+	a := &aligner{changed: make(chan struct{})}
+	for t := range trackCount {
+		a.next[t] = slices.Repeat([]base.Time{base.NoTime}, lanes)
+		a.step[t] = make([]base.Time, lanes)
 	}
 	return a
 }
 
-func (a *aligner) set(lane int, watermark base.Time) {
+func (a *aligner) set(lane int, t track, watermark base.Time) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.next[lane] != watermark {
-		a.next[lane] = watermark
+	if a.next[t][lane] != watermark {
+		a.next[t][lane] = watermark
 		close(a.changed)
 		a.changed = make(chan struct{})
 	}
 }
 
 // advanced tracks a decaying maximum of how far one read advances a lane's watermark.
-func (a *aligner) advanced(lane int, by base.Time) {
+func (a *aligner) advanced(lane int, t track, by base.Time) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.step[lane] = max(by, a.step[lane]*7/8)
+	a.step[t][lane] = max(by, a.step[t][lane]*7/8)
 }
 
 // ahead returns nil if a lane may read at the given watermark, and otherwise a channel that closes
 // when any lane moves. The slowest lane never waits.
-func (a *aligner) ahead(lane int, watermark base.Time) <-chan struct{} {
+func (a *aligner) ahead(lane int, t track, watermark base.Time) <-chan struct{} {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	least := base.EndOfTime
-	for i, n := range a.next {
+	for i, n := range a.next[t] {
 		if i != lane {
 			least = min(least, n)
 		}
 	}
-	slack := max(minSlack, stepSlack*a.step[lane])
+	slack := max(minSlack, stepSlack*a.step[t][lane])
 	withinSlack := least != base.NoTime && watermark-least <= slack
 	if watermark == base.NoTime || least == base.EndOfTime || least >= watermark || withinSlack {
 		return nil

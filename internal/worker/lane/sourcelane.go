@@ -41,13 +41,14 @@ type sourceLane struct {
 	gate         *gate
 	congested    bool // some sources were paused at the last call of pauseSplits
 	scheduler    splitScheduler
-	front        base.Time     // lowest watermark of the splits that may have rows
-	wake         chan struct{} // signaled for a snapshot, for new rows, and when sources may resume
-	peerMoved    chan struct{} // signaled when a lane's summary of a source changes
-	parkedAt     time.Time     // when the lane last began to wait for peerMoved
-	reads        uint64        // logical clock for LRU order
-	found        uint64        // discovery count that splits reflects
-	awaited      bool          // a backfill waits for a checkpoint at which the lane has caught up
+	front        [trackCount]base.Time // lowest watermark of the splits that may have rows
+	lastTrack    track                 // of the latest read
+	wake         chan struct{}         // signaled for a snapshot, for new rows, and when sources may resume
+	peerMoved    chan struct{}         // signaled when a lane's summary of a source changes
+	parkedAt     time.Time             // when the lane last began to wait for peerMoved
+	reads        uint64                // logical clock for LRU order
+	found        uint64                // discovery count that splits reflects
+	awaited      bool                  // a backfill waits for a checkpoint at which the lane has caught up
 	rounds       laneRounds
 	hasLiveRows  atomic.Bool // since the last barrier, from a split that keeps up
 }
@@ -136,7 +137,7 @@ func (l *sourceLane) run(ctx context.Context) (err error) {
 		}
 		// Pause at the end of input, under backpressure, and during a hold.
 		now := l.clock.Now()
-		s, watermark := l.next(now)
+		s, ahead := l.next(now)
 		full := l.blocked() || l.progress.window.blocks(uint64(last)) // the window does not cut a transaction short
 		over := s == nil && l.over() && !l.replaying()
 		if over || full || l.snapshots.hold.Load() {
@@ -181,16 +182,15 @@ func (l *sourceLane) run(ctx context.Context) (err error) {
 		}
 		// Apply watermark alignment and the rate limit. Choose again after each wait, so that empty
 		// splits keep being polled and do not turn idle by neglect.
-		if changed := l.align.ahead(l.index, watermark); changed != nil {
-			l.pause(ctx, forInput, l.nextRetry(now), changed)
+		if ahead != nil {
+			l.pause(ctx, forInput, l.nextRetry(now), ahead)
 			continue
 		}
 		if d := l.limit.left(); d > 0 {
 			l.pause(ctx, forRateLimit, d, nil)
 			continue
 		}
-		l.reads++
-		s.lastRead = l.reads
+		l.noteTurn(s)
 		before, rows := s.watermark, s.rows
 		if err := l.read(ctx, s); err != nil {
 			if ctx.Err() != nil {
@@ -206,7 +206,7 @@ func (l *sourceLane) run(ctx context.Context) (err error) {
 		l.scheduler.done(s)
 		s.publishStatus()
 		if before != base.NoTime {
-			l.align.advanced(l.index, s.watermark-before)
+			l.align.advanced(l.index, s.in.track(), s.watermark-before)
 		}
 		if err := l.advance(); err != nil {
 			return err
@@ -292,18 +292,25 @@ func (l *sourceLane) advance() error {
 		l.watermark = min(l.watermark, in.sent)
 	}
 	l.meter.watermark.Store(int64(l.watermark))
-	next := base.EndOfTime // empty splits do not hold other lanes back
+	if slices.ContainsFunc(l.splits, l.needsCommit) {
+		l.dirty.Store(true) // other groups learn it at the next barrier
+	}
+	l.publishFront()
+	return nil
+}
+
+// publishFront tells the aligner how far the lane has read each track.
+func (l *sourceLane) publishFront() {
+	l.front = [trackCount]base.Time{base.EndOfTime, base.EndOfTime} // empty splits do not hold other lanes back
 	for _, s := range l.splits {
 		if s.readable() && s.in.assigners != nil && !s.silence.Quiet() {
-			next = min(next, s.watermark)
-		}
-		if l.needsCommit(s) {
-			l.dirty.Store(true) // other groups learn it at the next barrier
+			t := s.in.track()
+			l.front[t] = min(l.front[t], s.watermark)
 		}
 	}
-	l.front = next
-	l.align.set(l.index, next)
-	return nil
+	for t := range trackCount {
+		l.align.set(l.index, t, l.front[t])
+	}
 }
 
 // finish records, once, that all splits have been read and all watermarks sent.
@@ -351,6 +358,7 @@ func (l *sourceLane) snapshot(n exchange.Snapshot) error {
 	p.partial = p.partial || defersLookups
 	p.behind = !l.hasCaughtUp()
 	l.noteBehindSources(p)
+	l.publishFront() // a source may have changed its track
 	if err := l.noteTwins(p); err != nil {
 		return err
 	}

@@ -35,6 +35,7 @@ type sourceInput struct {
 	table        string // for messages; see plan.SourceSpec.Table
 	hidden       bool   // readers see none of its results before it has caught up
 	isSkipped    bool   // the open round does not wait for it
+	lastRead     uint64 // the latest activeSplit.lastRead of its splits
 	catchUp      catchUp
 	downstream   func() []*plan.Node // the source and the nodes that it feeds; nil for a mirrored table
 	index        int                 // among the sources of the job
