@@ -27,10 +27,6 @@ func (k *Keys) Admit(n int) int { return k.s.Admit(n) }
 // CollectKeys is like Ordered.CollectKeys, for the first table of values or entries that was added to k.
 func (k *Keys) CollectKeys(lo, hi uint64, to *Table) (end uint64) {
 	k.begin()
-	if k.runs != nil {
-		k.writeBack()
-		return k.runs.collectKeys(lo, hi, false, to)
-	}
 	end = k.s.sliceEnd(lo, hi, k.limit())
 	var hashes []uint64
 	var keys rowkey.Column

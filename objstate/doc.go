@@ -22,7 +22,7 @@
 //	Runs          rows that are only written: views, indexes, the results of sinks, final rows
 //	Ordered       a sorted multiset per key, with blind writes and range reads: joins, top-N, OVER
 //	Expiring      an Ordered table sorted by expiry time: interval joins, large windows
-//	Keys.Rows     one row per key, behind a small cache: the current rows of a source or a sink
+//	KeyRows       one row per key, rewritten in steps: the current rows of a source or a sink
 //
 // State that is updated in place is kept in memtables, which are hash tables:
 //
@@ -32,7 +32,8 @@
 //	Timers        per-key timers
 //	Windows       one Table per event-time window
 //
-// Keys gives each key a slot, by which its tables of either kind refer to it.
+// Keys gives each key a slot, by which its tables of either kind refer to it. KeyRows needs no hash
+// table: it sorts the keys of each batch, and its changed slots become the next run.
 //
 // Access is vectorized. An operator resolves all keys of a batch to slots, then loops over slices:
 //

@@ -29,9 +29,6 @@ func (r *Runs) Export() *Export {
 	return r.export
 }
 
-// Export is Runs.Export for a table from Rows.
-func (k *Keys) Export() *Export { return k.runs.Export() }
-
 // HasChanged reports whether a snapshot after the given one has changed the table.
 func (e *Export) HasChanged(since uint64) bool {
 	e.r.mu.Lock()

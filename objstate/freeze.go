@@ -44,9 +44,6 @@ func (s *Store) freeze(w base.Time, snapshot uint64, expire bool) *Frozen {
 	for _, k := range s.keys {
 		k.seal()
 		k.freeEmpty()
-		if k.runs != nil {
-			k.writeBack()
-		}
 	}
 	for i, p := range s.parts {
 		f.expiry[i] = base.NoTime

@@ -19,7 +19,6 @@ type Keys struct {
 	s          *Store
 	refs       []uint32 // by slot: reference count from entries and timers in memory
 	references int      // the sum of refs
-	keyRows
 	parts      []handle // values and entries
 	entries    []*Entries
 	ordered    []*Ordered
@@ -50,11 +49,6 @@ func (s *Store) Keys() *Keys {
 // Values adds a table with one row per key, whose columns become k.Cols. A row exists once Touch
 // has been called on it, and is deleted when all its columns, apart from TTL timestamps, are null.
 func (k *Keys) Values(spec Spec) {
-	k.parts = append(k.parts, k.s.register(k.useValues(spec), (*valuePart)(k)))
-}
-
-// useValues gives k the columns of a spec, and returns the spec of their stored table.
-func (k *Keys) useValues(spec Spec) Spec {
 	values := newTableOf(spec)
 	k.Cols, k.packing = values.Cols, values.packing
 	k.cursors = make([]int, len(k.Cols))
@@ -63,7 +57,7 @@ func (k *Keys) useValues(spec Spec) Spec {
 			k.content = append(k.content, i)
 		}
 	}
-	return RowsSpec(spec)
+	k.parts = append(k.parts, k.s.register(RowsSpec(spec), (*valuePart)(k)))
 }
 
 // nullable returns a copy of the schema in which every column is nullable.
@@ -85,9 +79,6 @@ func (k *Keys) begin() {
 		return
 	}
 	k.begun = true
-	if k.runs != nil {
-		k.runs.begin()
-	}
 	// Values and entries are loaded together, so one decision covers all tables. Under memory
 	// pressure nothing is preloaded, because only partial tables can evict.
 	stored, rows := int64(0), int64(0)
@@ -224,7 +215,7 @@ func (k *Keys) seal() {
 }
 
 // hasOnlyOrdered reports whether a slot is nothing but the name of a key for the Ordered tables.
-func (k *Keys) hasOnlyOrdered() bool { return len(k.parts)+len(k.timers) == 0 && k.runs == nil }
+func (k *Keys) hasOnlyOrdered() bool { return len(k.parts)+len(k.timers) == 0 }
 
 // clearKeys frees all slots. No key may be referenced or have changes.
 func (k *Keys) clearKeys() {

@@ -16,6 +16,7 @@ import (
 // tables.
 type Prefetch struct {
 	keys    []*Keys
+	rows    []*KeyRows
 	ordered []*Runs
 	windows []windowReads
 	paged   []pagedTable // see Begin
@@ -27,11 +28,12 @@ type windowReads struct {
 	lastEnd func(base.Time) base.Time
 }
 
-// pagedTable is a table whose rows are read from its segments. One of keys, runs and windows is
-// set.
+// pagedTable is a table whose rows are read from its segments. One of keys, rows, runs and windows
+// is set.
 type pagedTable struct {
 	h       handle
 	keys    *Keys
+	rows    *KeyRows
 	runs    *Runs
 	windows windowReads
 	// If wholeKeys is set, the table loads all rows of a key. Otherwise it reads a range that the
@@ -41,11 +43,12 @@ type pagedTable struct {
 
 // Reset removes all tables.
 func (p *Prefetch) Reset() {
-	p.keys, p.ordered, p.windows, p.paged = p.keys[:0], p.ordered[:0], p.windows[:0], p.paged[:0]
+	p.keys, p.rows, p.ordered, p.windows, p.paged = p.keys[:0], p.rows[:0], p.ordered[:0], p.windows[:0], p.paged[:0]
 }
 
-// AddStore adds the tables that a store loads together with a key: values, entries and timers.
+// AddStore adds the tables that a store loads by key: rows, values, entries and timers.
 func (p *Prefetch) AddStore(s *Store) {
+	p.rows = append(p.rows, s.keyRows...)
 	for _, k := range s.keys {
 		if !k.hasOnlyOrdered() {
 			p.keys = append(p.keys, k)
@@ -151,12 +154,12 @@ func (p *Prefetch) Indexes(spans []Span) []Span {
 		if k.begun && !k.partial {
 			continue
 		}
-		if k.runs != nil {
-			add(k.runs.h)
-		}
 		for _, h := range k.parts {
 			add(h)
 		}
+	}
+	for _, t := range p.rows {
+		add(t.runs.h)
 	}
 	for _, r := range p.ordered {
 		add(r.h)
@@ -183,9 +186,6 @@ func (p *Prefetch) Begin() (paged bool) {
 		if k.Complete() {
 			continue
 		}
-		if k.runs != nil && !k.runs.resident {
-			p.paged = append(p.paged, pagedTable{h: k.runs.h, keys: k, wholeKeys: true})
-		}
 		for _, h := range k.parts {
 			p.paged = append(p.paged, pagedTable{h: h, keys: k, wholeKeys: !h.p.lazy})
 		}
@@ -193,6 +193,12 @@ func (p *Prefetch) Begin() (paged bool) {
 			if t.front != nil {
 				p.paged = append(p.paged, pagedTable{h: t.h, keys: k, wholeKeys: true})
 			}
+		}
+	}
+	for _, t := range p.rows {
+		t.runs.begin()
+		if !t.runs.resident {
+			p.paged = append(p.paged, pagedTable{h: t.runs.h, rows: t, wholeKeys: true})
 		}
 	}
 	for _, r := range p.ordered {
@@ -212,7 +218,7 @@ func (p *Prefetch) Begin() (paged bool) {
 // LoadsOnlyKeys reports whether all tables that Begin has found paged are loaded together with a key.
 func (p *Prefetch) LoadsOnlyKeys() bool {
 	for _, t := range p.paged {
-		if t.keys == nil {
+		if t.keys == nil && t.rows == nil {
 			return false
 		}
 	}
@@ -295,6 +301,8 @@ func (b *blockPlan) misses(key *LookupKey, ends Period) bool {
 	case b.keys != nil:
 		slot := b.keys.lookup(key.Hash, key.Key)
 		return slot == NoSlot || b.keys.isUnloaded(slot)
+	case b.rows != nil:
+		return !b.rows.runs.hasInMemory(rowkey.Hash32(key.Hash))
 	case b.runs != nil:
 		return b.runs.fetched[string(key.Key)] == nil
 	case ends.Hi <= ends.Lo || ends.Hi-1 <= b.windows.closed(b.windows.watermark):

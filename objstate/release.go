@@ -36,7 +36,7 @@ func (k *Keys) release() {
 	if !k.Table.release() {
 		return
 	}
-	k.refs, k.maybeEmpty, k.deleting, k.probes = nil, nil, nil, nil
+	k.refs, k.maybeEmpty, k.deleting = nil, nil, nil
 	for _, e := range k.entries {
 		e.head, e.count = nil, nil
 	}

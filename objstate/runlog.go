@@ -54,6 +54,22 @@ func (l *rowLog) copyValues(row uint32, from []Column, slot uint32) {
 	}
 }
 
+// cloneValues is like copyValues, but also copies the strings, which may refer to a large block.
+func (l *rowLog) cloneValues(row uint32, from []Column, slot uint32) {
+	for i := range from {
+		c := &l.Cols[i]
+		if c.Strings == nil || from[i].Strings[slot] == "" {
+			c.Set(row, &from[i], int(slot))
+			continue
+		}
+		s := from[i].Strings[slot]
+		c.SetRow(row, append(c.AllocRow(len(s))[:0], s...))
+		if c.Valid != nil {
+			c.Valid[row] = !from[i].IsNull(int(slot))
+		}
+	}
+}
+
 // load appends row i of a segment.
 func (l *rowLog) load(hash uint64, key, suffix []byte, rows *segment.Rows, i int) {
 	row := l.add(hash, key, suffix, rows.Ops[i])

@@ -19,8 +19,8 @@ import (
 // Otherwise it is paged: a commit drops the runs of its snapshot, and reads fetch ranges of keys from
 // the segments. A table can become paged at any time, because that only drops runs.
 //
-// Operators that only write use Runs directly. The others read it through Ordered or Keys.Rows, and other
-// stages through an Import.
+// Operators that only write use Runs directly. The others read it through Ordered or KeyRows,
+// and other stages through an Import.
 type Runs struct {
 	// Cols holds the values of the rows that Put and Add return, with the schema Spec.Columns.
 	Cols []Column
@@ -193,6 +193,17 @@ func (r *Runs) newestFirst(stored uint64, yield func(*run)) {
 	for x := range r.committed.newestFirst {
 		yield(x)
 	}
+}
+
+// hasInMemory reports whether a run in memory has a row with a hash.
+func (r *Runs) hasInMemory(hash uint32) (found bool) {
+	r.newestFirst(0, func(x *run) {
+		if !found {
+			rows := x.withHash(hash)
+			found = rows.len() > 0
+		}
+	})
+	return found
 }
 
 // size returns the number of rows in the runs in memory, and their bytes.

@@ -132,6 +132,7 @@ type Store struct {
 	parts    []*part
 	evictors []evictor
 	keys     []*Keys
+	keyRows  []*KeyRows
 	runs     []*Runs // those in use
 	exports  []*Export
 	numbers  []int32 // cached identity selection

@@ -155,6 +155,19 @@ func (c *Column) Set(slot uint32, from *Column, i int) {
 	}
 }
 
+// Share is like Set, but never copies a string. The slot then refers to the memory of from, which
+// must not be overwritten.
+func (c *Column) Share(slot uint32, from *Column, i int) {
+	if from.Offsets == nil {
+		c.Set(slot, from, i)
+		return
+	}
+	c.setString(slot, from.String(i))
+	if c.Valid != nil {
+		c.Valid[slot] = !from.IsNull(i)
+	}
+}
+
 func (c *Column) setString(slot uint32, s string) {
 	if c.arena != nil {
 		c.arena.live += len(s) - len(c.Strings[slot])
@@ -169,7 +182,7 @@ func (c *Column) Reset() {
 	clear(c.Strings)
 	c.DropObjects()
 	if c.arena != nil {
-		*c.arena = rowArena{}
+		*c.arena = rowArena{free: c.arena.free, allocated: len(c.arena.free)} // a small step needs no new block
 	}
 	c.Ints, c.Floats, c.Bools, c.Valid = c.Ints[:0], c.Floats[:0], c.Bools[:0], c.Valid[:0]
 	c.Strings, c.Bytes, c.Offsets = c.Strings[:0], c.Bytes[:0], c.Offsets[:min(1, len(c.Offsets))]

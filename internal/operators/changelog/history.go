@@ -130,7 +130,7 @@ func (h *historyWriter) beginTruncated(stored base.Time) {
 }
 
 // emit adds the stored row of a key, which begins if sign is positive and otherwise ends.
-func (h *historyWriter) emit(keys *objstate.Keys, slot uint32, sign int8, invalid []connectors.Invalid,
+func (h *historyWriter) emit(keys *objstate.KeyRows, slot uint32, sign int8, invalid []connectors.Invalid,
 	out operator.Collector) error {
 	old := &h.old[h.rows.First]
 	if sign < 0 && h.as == plan.Changes {

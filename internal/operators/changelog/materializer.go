@@ -36,7 +36,7 @@ type materializer struct {
 	key             []string
 	keepsDuplicates bool
 	respells        bool // equal keys may be written differently; see upsertBuffer.respellsKey
-	keys            *objstate.Keys
+	keys            *objstate.KeyRows
 	rows            *rowstore.Rows
 	codec           *rowstore.RowCodec
 	out             *rowstore.ChangeBuilder
@@ -50,13 +50,12 @@ func newMaterializer(n *operator.Node, lane operator.Lane) *materializer {
 		sink:            n.Spec.Name,
 		key:             connectors.OfSink(n.Spec.Impl).Key,
 		keepsDuplicates: lane.KeepsDuplicates,
-		keys:            lane.Store.Keys(),
 		rows:            rowstore.NewPacked(fields, duplicatesAt+1),
 		codec:           rowstore.NewRowCodec(fields),
 		out:             rowstore.NewChangeBuilder(n.In[0]),
 	}
 	m.respells = slices.ContainsFunc(n.In[0].KeyFields(), func(f arrow.Field) bool { return types.HasSpellings(f.Type) })
-	m.keys.Rows(m.rows.Spec(n.Spec.Name, presentColumn, duplicatesColumn), cachedRows)
+	m.keys = lane.Store.KeyRows(m.rows.Spec(n.Spec.Name, presentColumn, duplicatesColumn))
 	return m
 }
 
@@ -64,9 +63,8 @@ func newMaterializer(n *operator.Node, lane operator.Lane) *materializer {
 // duplicate of an older key therefore arrives as an insert.
 func (m *materializer) Batch(_ int, b *batch.Batch, out operator.Collector) error {
 	ops := b.Cols[len(b.Cols)-1].(*array.String)
-	m.keys.Recycle()
 	m.sel = operator.Selected(b, m.sel)
-	m.slots = m.keys.Slots(b.Hashes, b.Keys, b.Sel, m.slots)
+	m.slots = m.keys.Read(b.Hashes, b.Keys, b.Sel, m.slots)
 	m.rows.Bind(b.Cols)
 	for k, slot := range m.slots {
 		op := ops.Value(int(m.sel[k]))
@@ -82,6 +80,7 @@ func (m *materializer) Batch(_ int, b *batch.Batch, out operator.Collector) erro
 			m.put(k)
 		}
 	}
+	m.keys.Write()
 	b.Positions = nil
 	return out.Emit(b)
 }
@@ -93,7 +92,7 @@ func (m *materializer) hasDuplicates(slot uint32, op string) bool {
 
 // put stores selected row k of the bound batch.
 func (m *materializer) put(k int) {
-	m.keys.TouchOne(m.slots[k])
+	m.keys.Touch(m.slots[k])
 	m.rows.Put(m.keys.Cols, m.sel[k:k+1], m.slots[k:k+1])
 }
 
@@ -123,6 +122,7 @@ func (m *materializer) rewrite(b *batch.Batch, first int, out operator.Collector
 			m.keys.Delete(slot)
 		}
 	}
+	m.keys.Write()
 	return m.out.Flush(out)
 }
 
@@ -147,7 +147,7 @@ func (m *materializer) changeDuplicates(b *batch.Batch, k int, op string, out op
 		all = append(all, m.codec.Encode(b.Cols, row))
 	}
 
-	m.keys.TouchOne(slot)
+	m.keys.Touch(slot)
 	column.Strings[slot], column.Valid[slot] = m.codec.Join(all[1:]), len(all) > 1
 	if all[0] != was {
 		change := connectors.OpUpdate

@@ -29,7 +29,7 @@ type normalize struct {
 	operator.Forward
 	spec     *plan.NormalizeSpec
 	table    string // for messages
-	keys     *objstate.Keys
+	keys     *objstate.KeyRows
 	columns  []arrow.Field // of the table
 	fieldOf  []int         // by column: its field in rows
 	rows     *rowstore.Rows
@@ -56,9 +56,6 @@ func normalizedColumns(n *plan.Node) []arrow.Field {
 	return []arrow.Field{operator.TimeColumn, invalidColumn, operator.CopiesColumn}
 }
 
-// cachedRows is the number of rows that stay in the hash table at first. They fit into the CPU cache.
-const cachedRows = 1 << 13
-
 // TruncateStep is the number of rows that a truncation retracts before it yields to checkpoints.
 const TruncateStep = 4096
 
@@ -71,7 +68,6 @@ func newNormalize(n *operator.Node, lane operator.Lane) (*normalize, error) {
 	x := &normalize{
 		spec:    n.Spec.Normalization(),
 		table:   lane.Table,
-		keys:    lane.Store.Keys(),
 		columns: tableColumns(n),
 		fieldOf: layout.fieldOf,
 		rows:    layout.packed(len(own)),
@@ -79,12 +75,12 @@ func newNormalize(n *operator.Node, lane operator.Lane) (*normalize, error) {
 
 		gapsColumn: n.In[0].Columns.FieldIndices(changecodec.GapsColumn)[0],
 	}
+	x.keys = lane.Store.KeyRows(x.rows.Spec(n.Spec.Name, own...))
 	if n.Spec.History != nil {
 		x.history = newHistoryWriter(n, x.rows)
 	} else {
-		x.out = newEmittedRows(x.rows, n.Out)
+		x.out = newEmittedRows(x.rows, x.keys, n.Out)
 	}
-	x.keys.Rows(x.rows.Spec(n.Spec.Name, own...), cachedRows)
 	if x.spec.Versioned {
 		x.keys.Cols[normalizedVersion].UseArena() // saves an allocation for each change
 		x.versions = &versions{keys: x.keys, truncated: lane.Truncations}
@@ -95,14 +91,27 @@ func newNormalize(n *operator.Node, lane operator.Lane) (*normalize, error) {
 // Batch implements Operator.
 func (x *normalize) Batch(_ int, b *batch.Batch, out operator.Collector) error {
 	defer b.Release()
+	step := x.applyAll
 	if b.Truncate != nil {
-		return x.truncate(b, out)
+		step = x.truncate
 	}
-	x.keys.Recycle()
+	if x.out != nil {
+		x.out.input = b
+		defer func() { x.out.input = nil }()
+	}
+	if err := step(b, out); err != nil {
+		return err
+	}
+	err := x.flush(out) // it needs the keys of the step
+	x.keys.Write()
+	return err
+}
+
+// applyAll reads the stored rows of a batch's keys, and applies its changes in their order.
+func (x *normalize) applyAll(b *batch.Batch, out operator.Collector) error {
 	ops := b.Cols[len(b.Cols)-1].(*array.String)
 	x.sel = operator.Selected(b, x.sel)
-	// Resolve all keys at once, so that evicted rows are loaded in one batched lookup.
-	x.slots = x.keys.Slots(b.Hashes, b.Keys, b.Sel, x.slots)
+	x.slots = x.keys.Read(b.Hashes, b.Keys, b.Sel, x.slots)
 	x.rows.Bind(b.Cols)
 	apply := x.apply
 	if x.spec.As == plan.Versions && x.spec.Versioned {
@@ -113,7 +122,7 @@ func (x *normalize) Batch(_ int, b *batch.Batch, out operator.Collector) error {
 			return err
 		}
 	}
-	return x.flush(out)
+	return nil
 }
 
 // versionAt returns the encoded connectors.ChangeVersion of a row.
@@ -154,7 +163,7 @@ func (x *normalize) apply(slot uint32, b *batch.Batch, row int32, op string, out
 // remove frees the state of a key without a row, except for a version that is still needed.
 func (x *normalize) remove(slot uint32, row int32) {
 	if x.versions != nil && x.versions.hasPosition(slot) {
-		x.keys.TouchOne(slot)
+		x.keys.Touch(slot)
 		x.rows.PutRow(x.keys.Cols, row, slot) // a delete has nulls outside its key
 	} else if x.keys.Has(slot) {
 		x.keys.Delete(slot)
@@ -195,7 +204,7 @@ func (x *normalize) upsert(in *rowstore.Rows, slot uint32, row int32, time int64
 			return err
 		}
 	}
-	x.keys.TouchOne(slot)
+	x.keys.Touch(slot)
 	*copies++
 	if *copies == 1 {
 		in.PutRow(x.keys.Cols, row, slot)
@@ -207,7 +216,10 @@ func (x *normalize) upsert(in *rowstore.Rows, slot uint32, row int32, time int64
 	if invalid != nil {
 		invalidAt(x.invalid(), slot).with(invalid).store(x.invalid(), slot)
 	}
-	return x.emit(slot, 1, invalid, out)
+	if in != x.rows || *copies > 1 { // the row has been patched, or is represented by its first copy
+		row = noRow
+	}
+	return x.emit(slot, 1, row, invalid, out)
 }
 
 func (x *normalize) sameInvalid(slot uint32, invalid []connectors.Invalid) bool {
@@ -261,14 +273,14 @@ func (x *normalize) retract(slot uint32, invalid []connectors.Invalid, out opera
 	if *copies == 0 {
 		return nil
 	}
-	x.keys.TouchOne(slot)
+	x.keys.Touch(slot)
 	var had []connectors.Invalid
 	if rows := invalidAt(x.invalid(), slot); rows != nil {
 		rows, had = rows.without(invalid, *copies)
 		rows.store(x.invalid(), slot)
 	}
 	*copies--
-	return x.emit(slot, -1, had, out)
+	return x.emit(slot, -1, noRow, had, out)
 }
 
 // truncate retracts the next TruncateStep rows, and reports to the source whether more may remain.
@@ -287,7 +299,6 @@ func (x *normalize) truncate(b *batch.Batch, out operator.Collector) error {
 		b.Truncate <- false
 		return nil
 	}
-	x.keys.Recycle()
 	slots := x.scan.Next(TruncateStep)
 	if len(slots) == 0 {
 		x.scan = nil
@@ -310,7 +321,7 @@ func (x *normalize) truncate(b *batch.Batch, out operator.Collector) error {
 		x.keys.Delete(slot)
 	}
 	b.Truncate <- x.scan != nil
-	return x.flush(out)
+	return nil
 }
 
 // IsTruncating reports whether an operator is in the middle of retracting all of its rows.
@@ -319,7 +330,9 @@ func IsTruncating(op operator.Operator) bool {
 	return ok && x.scan != nil
 }
 
-func (x *normalize) emit(slot uint32, sign int8, invalid []connectors.Invalid, out operator.Collector) error {
+// emit inserts or retracts the row in a slot. row is the input row that it came from, or noRow.
+func (x *normalize) emit(slot uint32, sign int8, row int32, invalid []connectors.Invalid,
+	out operator.Collector) error {
 	if x.history != nil {
 		return x.history.emit(x.keys, slot, sign, invalid, out)
 	}
@@ -327,11 +340,10 @@ func (x *normalize) emit(slot uint32, sign int8, invalid []connectors.Invalid, o
 		if err := x.flush(out); err != nil { // consumers may rely on the order of a key's changes
 			return err
 		}
-	}
-	x.out.add(x.keys, slot, sign, x.keys.Cols[normalizedTime].Ints[slot])
-	if invalid != nil {
+		x.out.add(slot, sign, noRow)
 		return x.out.flush(markInvalid{out, invalid})
 	}
+	x.out.add(slot, sign, row)
 	if x.out.full() {
 		return x.flush(out)
 	}
@@ -340,7 +352,7 @@ func (x *normalize) emit(slot uint32, sign int8, invalid []connectors.Invalid, o
 
 // Replay implements operator.Replayer.
 func (x *normalize) Replay(lo, hi uint64, out operator.Collector) (end uint64, err error) {
-	r := newReplay(x.rows, operator.RowType{Columns: x.out.changes.Schema}, out)
+	r := newReplay(x.rows, operator.RowType{Columns: x.out.builder.Schema}, out)
 	end, err = x.keys.Slice(lo, hi, func(row objstate.Row) error {
 		valid := row.Cols[x.rows.First-1].Ints[row.Index]
 		for _, invalid := range invalidAt(&row.Cols[x.rows.First-2], row.Index) {

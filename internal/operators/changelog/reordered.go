@@ -43,10 +43,10 @@ func (x *normalize) applyByTime(slot uint32, b *batch.Batch, row int32, op strin
 		}
 		x.putTombstone(slot, row, max(deleted, committed))
 		x.history.beginDelete(committed)
-		return x.emit(slot, -1, nil, out)
+		return x.emit(slot, -1, noRow, nil, out)
 	case committed != base.NoTime && committed < min(stored, commitTime(last)):
 		x.history.beginDelete(committed) // It ends an earlier version than the stored row.
-		return x.emit(slot, -1, nil, out)
+		return x.emit(slot, -1, noRow, nil, out)
 	case committed != base.NoTime:
 		deleted = max(deleted, committed)
 	case v.Flags&connectors.Redundant != 0 && deleted != base.NoTime: // it repeats the delete of the tombstone
@@ -86,7 +86,7 @@ func (x *normalize) tombstone(slot uint32) base.Time {
 }
 
 func (x *normalize) putTombstone(slot uint32, row int32, at base.Time) {
-	x.keys.TouchOne(slot)
+	x.keys.Touch(slot)
 	x.rows.PutRow(x.keys.Cols, row, slot)
 	x.keys.Cols[normalizedTime].Ints[slot] = int64(at)
 }

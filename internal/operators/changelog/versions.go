@@ -1,7 +1,6 @@
 package changelog
 
 import (
-	"bytes"
 	"encoding/binary"
 	"hash/crc32"
 	"slices"
@@ -23,7 +22,7 @@ const normalizedVersion = 1
 
 // versions lets normalize skip redelivered changes. Each key is a last-writer-wins register.
 type versions struct {
-	keys       *objstate.Keys
+	keys       *objstate.KeyRows
 	truncated  connectors.Truncations
 	truncating []connectors.ChangeVersion // the truncations that the current scan applies
 	scratch    []byte                     // backs the result of stored
@@ -41,7 +40,7 @@ const (
 
 func (h history) has(digest [digestSize]byte) bool {
 	for ; len(h) >= digestSize; h = h[digestSize:] {
-		if bytes.HasPrefix(h, digest[:]) {
+		if [digestSize]byte(h) == digest {
 			return true
 		}
 	}
@@ -111,7 +110,7 @@ func (s *versions) store(slot uint32, v connectors.ChangeVersion, seen history) 
 		}
 	}
 	s.encoded = append(v.Append(s.encoded[:0]), seen[max(0, len(seen)-maxHistory):]...)
-	s.keys.TouchOne(slot)
+	s.keys.Touch(slot)
 	column := &s.keys.Cols[normalizedVersion]
 	column.SetRow(slot, append(column.AllocRow(len(s.encoded))[:0], s.encoded...))
 }

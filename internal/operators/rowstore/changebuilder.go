@@ -41,6 +41,14 @@ func (r *ChangeBuilder) AddMetadata(sign int8, time int64, hash uint64, key []by
 	r.hasRetractions = r.hasRetractions || sign < 0
 }
 
+// ReserveMetadata makes room for the metadata of n rows, whose keys have the given size in total.
+func (r *ChangeBuilder) ReserveMetadata(n, keyBytes int) {
+	r.data.Reserve(n, keyBytes)
+	if len(r.data.Keys.Offsets) == 0 { // Rows.Add would no longer recognize the first row
+		r.data.Keys.Offsets = append(r.data.Keys.Offsets, 0)
+	}
+}
+
 // Buffered returns the number of rows that have been completed since the last batch.
 func (r *ChangeBuilder) Buffered() int { return len(r.data.Signs) }
 
