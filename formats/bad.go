@@ -26,10 +26,7 @@ func (b *Bad) Error() string { return b.Reason }
 
 // AsBad returns the *Bad that err is or wraps, or nil.
 func AsBad(err error) *Bad {
-	var b *Bad
-	if err == nil || !errors.As(err, &b) {
-		return nil
-	}
+	b, _ := errors.AsType[*Bad](err) // unlike errors.As, it allocates nothing for each good record
 	return b
 }
 
