@@ -46,24 +46,17 @@ func (e *envelope) unwrap(m []byte) ([]byte, *Schema, error) {
 			return payload, e.schema, nil
 		}
 	}
-	if _, ok := jsontext.Valid(m); !ok {
+	// An envelope does not count toward the limit on nesting. Otherwise a deep payload would be valid only
+	// if an earlier message had the same schema.
+	var schema, payload []byte
+	_, isValid := jsontext.Valid(m)
+	if isValid || jsontext.SkipValue(m, 0, -1) == len(m) {
+		schema, payload = splitEnvelope(m)
+	}
+	if payload == nil && !isValid {
 		return nil, nil, &formats.Bad{Reason: "it is not valid JSON"}
 	}
-	if m[0] != '{' {
-		return m, nil, nil
-	}
-	var schema, payload []byte
-	for name, value := range jsontext.Children(m) {
-		switch string(name) {
-		case "schema":
-			schema = value
-		case "payload":
-			payload = value
-		default:
-			return m, nil, nil
-		}
-	}
-	if payload == nil || (schema == nil && member(payload, "op") == nil) {
+	if payload == nil {
 		return m, nil, nil
 	}
 	if !bytes.Equal(schema, e.text) {
@@ -77,6 +70,27 @@ func (e *envelope) unwrap(m []byte) ([]byte, *Schema, error) {
 		}
 	}
 	return payload, e.schema, nil
+}
+
+// splitEnvelope returns the members of a valid message. The payload is nil unless it is an envelope.
+func splitEnvelope(m []byte) (schema, payload []byte) {
+	if !isObject(m) {
+		return nil, nil
+	}
+	for name, value := range jsontext.Children(m) {
+		switch string(name) {
+		case "schema":
+			schema = value
+		case "payload":
+			payload = value
+		default:
+			return nil, nil
+		}
+	}
+	if schema == nil && member(payload, "op") == nil {
+		return nil, nil
+	}
+	return schema, payload
 }
 
 // cutSchema reports whether a message repeats the last envelope, and returns its payload, which may be
