@@ -15,9 +15,16 @@ import (
 
 // image is a row of the table before or after a change.
 type image struct {
-	values []Value // by builder column; missing if the row lacks the column
-	schema *Schema
-	plain  bool // Kafka Connect has not written it, so json values are not wrapped in strings
+	values  []Value  // by builder column; missing if the row lacks the column
+	unknown []string // the members that the table lacks, if they are counted
+	schema  *Schema
+	plain   bool // Kafka Connect has not written it, so json values are not wrapped in strings
+}
+
+// reset removes all values.
+func (m *image) reset(schema *Schema, plain bool) {
+	clear(m.values)
+	m.unknown, m.schema, m.plain = m.unknown[:0], schema, plain
 }
 
 // has reports whether the image has all of the columns.

@@ -12,6 +12,9 @@
 //
 //	{"op":"u","after":{"id":7,"price":"BNI=","day":20454}}  ->  7, 12.34, 2026-01-01
 //
+// Most events in JSON skip that pass, because they repeat the text of an earlier event apart from
+// their values; see shape.go.
+//
 // If a column is nested, or its type differs from that of the event's values, the value is first
 // converted from Debezium's encoding to ordinary JSON. The rules of formats.JSON then decide
 // whether it fits.

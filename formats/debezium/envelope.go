@@ -103,6 +103,16 @@ func (e *envelope) cutSchema(m []byte) (payload []byte, ok bool) {
 	return bytes.CutSuffix(rest, []byte("}"))
 }
 
+// guessPayload returns the payload of a message that repeats the last envelope, and otherwise the bare
+// message. Either may be invalid.
+func (e *envelope) guessPayload(m []byte) (payload []byte, schema *Schema, isBare bool) {
+	m = bytes.TrimSpace(m)
+	if payload, ok := e.cutSchema(m); ok {
+		return payload, e.schema, false
+	}
+	return m, nil, true
+}
+
 func isObject(v []byte) bool { return len(v) > 0 && v[0] == '{' }
 
 // member returns a member of a valid object, or nil.

@@ -20,7 +20,9 @@ type event struct {
 	op                    byte // c, r, u, d or t; 0 for a message that changes nothing
 	before, after, source Value
 	emitted               Value   // the envelope's ts_ms
+	isIncremental         bool    // it is from an incremental snapshot; set by version
 	schema                *Schema // may be nil
+	json                  []byte  // the text that speculate has split; otherwise nil
 }
 
 // eventReader reads one event after the other. Each is valid until the next is read.
@@ -74,12 +76,15 @@ func (r *eventReader) read(ctx context.Context, message []byte) (ok bool, err er
 // speculate reports whether a message in JSON is an event, either bare or in the last envelope. If so, it
 // has validated and split the event in one pass.
 func (r *eventReader) speculate(message []byte) bool {
-	message = bytes.TrimSpace(message)
-	if payload, ok := r.envelope.cutSchema(message); ok {
-		r.schema = r.envelope.schema
-		return r.members.split(Value{JSON: payload})
+	m, schema, isBare := r.envelope.guessPayload(message)
+	if !r.members.split(Value{JSON: m}) {
+		return false
 	}
-	return r.members.split(Value{JSON: message}) && !r.members.member("op").isMissing() // so it is not an envelope
+	if isBare && r.members.member("op").isMissing() { // it may be another envelope
+		return false
+	}
+	r.json, r.schema = m, schema
+	return true
 }
 
 // splitMember lists the members of a field of the event in o, and returns the field.
@@ -200,19 +205,16 @@ func (r *eventReader) version() (v connectors.ChangeVersion) {
 	if !e.source.isObject() {
 		return v
 	}
-	v.Emitted = int64(unsigned(text.UnsafeString(e.emitted.text(&r.scratch)), 10))
-	incremental, nameParts := false, 0
+	v.Emitted = emittedAt(e.emitted.text(&r.scratch))
+	nameParts := 0
 	for i := range r.origin.len() {
 		meaning := r.origin.tag(i)
 		if meaning == ignoredMember {
 			continue
 		}
-		value := r.origin.value(i).text(&r.scratch)
-		switch value[0] {
-		case 'n':
+		value, ok := unquoted(r.origin.value(i).text(&r.scratch))
+		if !ok {
 			continue
-		case '"':
-			value = bytes.TrimRight(value[1:], `"`)
 		}
 		s := text.UnsafeString(value)
 		switch meaning {
@@ -224,23 +226,43 @@ func (r *eventReader) version() (v connectors.ChangeVersion) {
 			nameParts++
 		case serverID:
 			v.Server = uint32(unsigned(s, 10))
-		case sourceTime:
-			v.Millis, _ = integer(value)
 		case snapshotKind:
-			incremental = s == "incremental"
-		case logOffset: // MySQL's row is of no use: it restarts inside a compressed transaction
-			v.Position[1] = cmp.Or(unsigned(s, 10), v.Position[1])
-		case logFile: // mysql-bin.000003
-			v.Position[0] = unsigned(s[strings.LastIndexByte(s, '.')+1:], 10)
-		case logSequence: // 00000027:00000758:0003
-			file, rest, _ := strings.Cut(s, ":")
-			v.Position = [2]uint64{unsigned(file, 16), unsigned(strings.ReplaceAll(rest, ":", ""), 16)}
+			e.isIncremental = s == "incremental"
+		default:
+			setProgress(&v, meaning, value)
 		}
 	}
-	if incremental { // the position belongs to an unrelated change
+	if e.isIncremental { // the position belongs to an unrelated change
 		v.Position = [2]uint64{}
 	}
 	return v
+}
+
+// setProgress sets the time or the position of a version from an unquoted member of the field source.
+func setProgress(v *connectors.ChangeVersion, meaning int, value []byte) {
+	s := text.UnsafeString(value)
+	switch meaning {
+	case sourceTime:
+		v.Millis, _ = integer(value)
+	case logOffset: // MySQL's row is of no use: it restarts inside a compressed transaction
+		v.Position[1] = cmp.Or(unsigned(s, 10), v.Position[1])
+	case logFile: // mysql-bin.000003
+		v.Position[0] = unsigned(s[strings.LastIndexByte(s, '.')+1:], 10)
+	case logSequence: // 00000027:00000758:0003
+		file, rest, _ := strings.Cut(s, ":")
+		v.Position = [2]uint64{unsigned(file, 16), unsigned(strings.ReplaceAll(rest, ":", ""), 16)}
+	}
+}
+
+// emittedAt parses the envelope's ts_ms, or returns 0.
+func emittedAt(value []byte) int64 { return int64(unsigned(text.UnsafeString(value), 10)) }
+
+// unquoted returns a JSON value without its quotes, and reports false if it is null.
+func unquoted(value []byte) ([]byte, bool) {
+	if value[0] == '"' {
+		return bytes.TrimRight(value[1:], `"`), true
+	}
+	return value, value[0] != 'n'
 }
 
 // checksum computes the checksum of a member, and caches the last one.

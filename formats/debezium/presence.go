@@ -160,8 +160,8 @@ func (d *Decoder) presences() (all []connectors.ColumnPresence) {
 }
 
 // checkColumnsExist returns an error as from connectors.Changed if the new row lacks a column that the
-// table has had. Null would silently overwrite its values.
-func (d *Decoder) checkColumnsExist() error {
+// table has had. Null would silently overwrite its values. The function names lists the row's members.
+func (d *Decoder) checkColumnsExist(names func() []string) error {
 	for i := range d.required {
 		c := &d.required[i]
 		has := !d.after.values[c.At].isMissing() || d.after.schema.child(c.Name) != nil
@@ -170,9 +170,8 @@ func (d *Decoder) checkColumnsExist() error {
 				return err
 			}
 		} else if !has {
-			names := d.events.newRow.names()
 			return connectors.Changed(connectors.Dropped, fmt.Sprintf("column %q", c.Name),
-				fmt.Sprintf("or renamed: a Debezium event has only %.300s", strings.Join(names, ", ")))
+				fmt.Sprintf("or renamed: a Debezium event has only %.300s", strings.Join(names(), ", ")))
 		}
 	}
 	return nil
