@@ -69,6 +69,45 @@ func (o *Ordered) SeekBefore(slot uint32, suffix []byte) (c Cursor) {
 	return c
 }
 
+// Sole is the only row of a key, or the lack of any. It is valid until the table is read or written again.
+type Sole struct {
+	o      *Ordered
+	hit    *hit // nil if the key has no rows
+	slot   uint32
+	prefix uint32 // as in window
+}
+
+// Sole is a shortcut for First, which costs several times as much. It reports whether the key has been
+// prefetched, and has either no rows or one copy of one row, as most keys of a join do.
+func (o *Ordered) Sole(slot uint32) (s Sole, ok bool) {
+	state := o.stateOf(slot)
+	if state.epoch != o.epoch || state.isWritten || o.windowsOf != o.runs.version || o.runs.log.Len() > 0 {
+		return Sole{}, false
+	}
+	switch w := &o.windows[state.window]; {
+	case w.lo != "" || w.hi != "" || len(w.hits) > 1:
+		return Sole{}, false
+	case len(w.hits) == 0:
+		return Sole{}, true
+	default:
+		return Sole{o, &w.hits[0], slot, uint32(w.prefix)}, w.hits[0].count == 1
+	}
+}
+
+// Exists reports whether the key has a row. The other methods require that.
+func (s Sole) Exists() bool { return s.hit != nil }
+
+// Suffix returns the suffix of the row. It stays valid, and must not be modified.
+func (s Sole) Suffix() []byte { return s.hit.key()[s.prefix:] }
+
+// Row checks out the row and returns its number.
+func (s Sole) Row() uint32 {
+	if s.hit.row == NoSlot {
+		s.hit.row = s.o.checkOut(s.slot, s.Suffix(), s.hit)
+	}
+	return s.hit.row
+}
+
 // Valid reports whether the cursor is at a row. All other methods but Row require that.
 func (c *Cursor) Valid() bool { return c.current.rows != nil }
 

@@ -81,27 +81,6 @@ func (e *Expiring) newSuffix(at base.Time) []byte {
 	return e.suffix
 }
 
-// Sole is a shortcut for From, for a key that has been prefetched. If that has one copy of one row, it checks
-// the row out and returns it with its time. If it has no rows, Sole returns NoSlot. Otherwise ok is false.
-func (e *Expiring) Sole(slot uint32) (row uint32, at base.Time, ok bool) {
-	state := e.stateOf(slot)
-	if state.epoch != e.epoch || state.isWritten || e.windowsOf != e.runs.version || e.runs.log.Len() > 0 {
-		return NoSlot, 0, false
-	}
-	w := &e.windows[state.window]
-	if w.lo != "" || w.hi != "" || len(w.hits) > 1 {
-		return NoSlot, 0, false
-	}
-	if len(w.hits) == 0 {
-		return NoSlot, 0, true
-	}
-	h := &w.hits[0]
-	if h.row == NoSlot {
-		h.row = e.checkOut(slot, h.key()[4+len(e.k.Key(slot)):], h)
-	}
-	return h.row, e.Time(h.row), h.count == 1
-}
-
 // Time returns the time of a row.
 func (e *Expiring) Time(row uint32) base.Time { return SuffixTime(e.Suffix(row)) }
 

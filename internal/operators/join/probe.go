@@ -19,9 +19,6 @@ func (j *join) probe(out operator.Collector) error {
 		return j.probeByTime(out)
 	}
 	for v := range j.probes {
-		if err := j.shedBetweenKeys(out); err != nil {
-			return err
-		}
 		switch x := &j.probes[v]; {
 		case x.null || x.slot == objstate.NoSlot:
 			// Nothing can match.
@@ -33,14 +30,37 @@ func (j *join) probe(out operator.Collector) error {
 				x.degree = 1
 			}
 		default:
-			for _, r := range j.rangesFor(x.row, x.slot) {
-				if err := j.probeOrdered(v, r, out); err != nil {
-					return err
-				}
+			if err := j.probeKey(v, out); err != nil {
+				return err
 			}
 		}
 	}
 	return j.emitMatches(out)
+}
+
+// probeKey collects the candidates of probe v from an ordered side whose rows do not expire.
+func (j *join) probeKey(v int, out operator.Collector) error {
+	x, other := &j.probes[v], j.state[1-j.in]
+	sole, ok := other.ordered.Sole(x.slot)
+	switch {
+	case !ok || j.bounded || j.readsRanges():
+		for _, r := range j.rangesFor(x.row, x.slot) {
+			if err := j.probeOrdered(v, r, out); err != nil {
+				return err
+			}
+		}
+	case !sole.Exists():
+		return nil
+	case j.spec.How == plan.InnerJoin && other.mayHaveMarkers() && isMarker(sole.Suffix(), false):
+		x.keyFound = true
+		return nil // A selective filter leaves mostly markers, and checking one out would copy all columns.
+	default:
+		x.keyFound = true
+		if err := j.pairWithCopies(v, sole.Row(), out); err != nil {
+			return err
+		}
+	}
+	return j.shedBetweenKeys(out)
 }
 
 // probeEntries is probe for a build side that is not ordered. It is the hot loop of one-off queries, so it
@@ -171,16 +191,18 @@ func (j *join) probeTimes(from, to int, out operator.Collector) error {
 			continue
 		}
 		// Most keys have at most one row, which needs no cursor.
-		if e, at, ok := other.expires.Sole(x.slot); ok {
-			if e == objstate.NoSlot {
+		if sole, ok := other.ordered.Sole(x.slot); ok {
+			if !sole.Exists() {
 				continue
 			}
+			at := objstate.SuffixTime(sole.Suffix())
 			first, last := j.partnerTimes(x)
 			matches := !x.filtered && at >= first && at <= last
 			x.keyFound = x.keyFound || matches || me.uniquePartner || other.uniquePartner
 			if !matches {
 				continue
 			}
+			e := sole.Row()
 			j.addCandidate(v, x, e)
 			if n := len(j.candidates); operator.EstimatesWidth(n) && operator.FullOfPairs(n, j.b, other.width(e)) {
 				if err := j.emitMatches(out); err != nil {
@@ -438,37 +460,6 @@ func (j *join) release(other *joinState, x *probeRow, out operator.Collector) er
 		}
 	}
 	return j.shedBetweenKeys(out)
-}
-
-// markRedundant flags the probes that an ordered side need not store, because it keeps one row per key and
-// window. It runs before the batch is stored: reading a key that has just been written would seal a run each time.
-func (j *join) markRedundant(me *joinState) {
-	if !me.existenceOnly || me.ordered == nil {
-		return
-	}
-	type keyWindow struct {
-		slot uint32
-		end  base.Time
-	}
-	seen := map[keyWindow]bool{}
-	for v := range j.probes {
-		x := &j.probes[v]
-		k := keyWindow{slot: x.slot}
-		if me.expiry.window {
-			k.end = x.at
-		}
-		x.redundant = seen[k] || j.hasOne(me, x)
-		seen[k] = true
-	}
-}
-
-// hasOne reports whether the key has a stored row in the same window.
-func (j *join) hasOne(me *joinState, x *probeRow) bool {
-	if !me.expiry.window {
-		return me.hasRows(x.slot)
-	}
-	c := me.expires.From(x.slot, x.at)
-	return c.Valid() && c.Time() == x.at
 }
 
 // probeOnly joins a batch whose keys are in j.slots, and stores nothing.

@@ -168,10 +168,13 @@ func (s *joinState) insertMarker(b *batch.Batch, x *probeRow) {
 // isMarker reports whether a key suffix belongs to a marker, which has no sequence number.
 func isMarker(suffix []byte, timed bool) bool { return len(suffix) == 0 || (timed && len(suffix) == 8) }
 
+// mayHaveMarkers reports whether the table may contain markers. An edit that removes the unique key of one of
+// two unique sides keeps its table, markers included.
+func (s *joinState) mayHaveMarkers() bool { return s.unique || s.uniquePartner }
+
 // withoutMarkers removes, in place, the pairs whose build entry is a marker.
 func (s *joinState) withoutMarkers(pairs []pair) []pair {
-	// An edit that removes the unique key of one of two unique sides keeps its table, markers included.
-	if s.unique || s.uniquePartner {
+	if s.mayHaveMarkers() {
 		pairs = slices.DeleteFunc(pairs, func(p pair) bool { return isMarker(s.suffixOf(p.stored), s.expires != nil) })
 	}
 	return pairs

@@ -88,3 +88,37 @@ func (j *join) cancelOut(me *joinState, x, y *probeRow) bool {
 	me.suffixes[1] = me.appendFingerprint(me.suffixes[1][:0], j.b, y.row)
 	return slices.Equal(me.suffixes[0], me.suffixes[1])
 }
+
+// keyWindow is the slot of a key, and the end of a window or 0. A struct with padding would be slower to hash.
+type keyWindow [2]int64
+
+// markRedundant flags the probes that an ordered side need not store, because it keeps one row per key and
+// window. It runs before the batch is stored: reading a key that has just been written would seal a run each time.
+func (j *join) markRedundant(me *joinState) {
+	if !me.existenceOnly || me.ordered == nil {
+		return
+	}
+	seen := make(map[keyWindow]struct{}, len(j.probes))
+	for v := range j.probes {
+		x := &j.probes[v]
+		k := keyWindow{int64(x.slot)}
+		if me.expiry.window {
+			k[1] = int64(x.at)
+		}
+		before := len(seen)
+		seen[k] = struct{}{}
+		x.redundant = len(seen) == before || j.hasOne(me, x)
+	}
+}
+
+// hasOne reports whether the key has a stored row in the same window.
+func (j *join) hasOne(me *joinState, x *probeRow) bool {
+	if !me.expiry.window {
+		return me.hasRows(x.slot)
+	}
+	if sole, ok := me.ordered.Sole(x.slot); ok {
+		return sole.Exists() && objstate.SuffixTime(sole.Suffix()) == x.at
+	}
+	c := me.expires.From(x.slot, x.at)
+	return c.Valid() && c.Time() == x.at
+}
