@@ -4,7 +4,6 @@ import (
 	"os"
 	"runtime/debug"
 	"strings"
-	"sync"
 	"syscall"
 
 	"github.com/sabot-stream/sabot/internal/base/memlimit"
@@ -14,20 +13,14 @@ import (
 // The bounds on the size of the heap region that uses huge pages. It is not resident until used.
 const minHugeBytes, maxHugeBytes = 128 << 20, 4 << 30
 
-var hugePagesOnce sync.Once
-
 // hugePages enables transparent huge pages for the heap, given the memory limit or 0. That saves a new
 // process most of its page faults, and large hash tables most of their TLB misses.
 //
 // Go has no setting for this. However, madvise applies to an address range and the allocator reuses
 // addresses, so it is enough to advise a temporary slice.
 func hugePages(limit int64) {
-	hugePagesOnce.Do(func() {
-		// Disable the collector, so that the slice does not inflate the heap goal.
-		defer debug.SetGCPercent(debug.SetGCPercent(-1))
-		advise(hugeBytes(limit))
-		debug.FreeOSMemory() // or the untouched slice would count against the runtime's limit
-	})
+	advise(hugeBytes(limit))
+	debug.FreeOSMemory() // or the untouched slice would count against the runtime's limit
 }
 
 // hugeBytes returns the size of the region. The kernel may keep all of it resident, even pages that Go has

@@ -3,6 +3,7 @@ package node
 import (
 	"os"
 	"runtime/debug"
+	"sync"
 
 	"github.com/sabot-stream/sabot/internal/base/clock"
 	"github.com/sabot-stream/sabot/internal/base/memlimit"
@@ -51,13 +52,22 @@ func limitMemory(limit int64, dedicated bool) {
 		return
 	}
 	if dedicated && (limit <= 0 || limit >= largeMemory) {
-		memlimit.Ballast()
-		hugePages(limit)
+		largeHeapOnce.Do(func() { prepareLargeHeap(limit) })
 		memlimit.Pace()
 	}
 	if m := float64(limit); m > 0 {
 		debug.SetMemoryLimit(int64(max(m/2, min((1-reserveFraction)*m, m-programBytes))))
 	}
+}
+
+var largeHeapOnce sync.Once
+
+// prepareLargeHeap allocates the ballast, and enables huge pages. It disables the collector meanwhile:
+// either allocation would start a collection, and that of hugePages would inflate the heap goal.
+func prepareLargeHeap(limit int64) {
+	defer debug.SetGCPercent(debug.SetGCPercent(-1))
+	memlimit.Ballast()
+	hugePages(limit)
 }
 
 // memoryGuard returns the watchdog for the memory limit. It returns nil if there is no limit, or if
