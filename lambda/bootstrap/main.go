@@ -6,6 +6,7 @@ import (
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/connectors/all"
 	_ "github.com/sabot-stream/sabot/internal/base/nosubstrait" // for a fast start
+	_ "github.com/sabot-stream/sabot/internal/base/startheap"   // for a fast start
 	"github.com/sabot-stream/sabot/lambda"
 	"github.com/sabot-stream/sabot/run"
 	"github.com/sabot-stream/sabot/run/tracing"

@@ -32,7 +32,7 @@ var layers = []struct {
 	{"front ends", []string{"", "run", "connectors/", "sqljob", "internal/sql", "internal/cli"}},
 	{"programs", []string{"cmd", "lambda", "examples", "sabottest", "bench", "localstack", "terraform", "test",
 		"internal/testutil", "connectors/conntest", "connectors/all",
-		"internal/base/nosubstrait"}}, // It changes a library for the whole process.
+		"internal/base/nosubstrait", "internal/base/startheap"}}, // These affect the whole process.
 }
 
 // internalOrder lists the folders of internal. Each may import only itself and those of earlier rows.

@@ -15,6 +15,7 @@ import (
 	"github.com/alecthomas/kong"
 
 	_ "github.com/sabot-stream/sabot/internal/base/nosubstrait" // as in cmd/sabot
+	_ "github.com/sabot-stream/sabot/internal/base/startheap"   // as in cmd/sabot
 	"github.com/sabot-stream/sabot/internal/cli/command"
 )
 
