@@ -328,7 +328,8 @@ func (o *Ordered) list(row uint32) {
 func (o *Ordered) EndStep() {
 	o.writeBack()
 	o.forgetWindows()
-	o.runs.recent, o.runs.last, o.checkedOut = 0, 0, 0
+	o.runs.recent, o.runs.last, o.runs.largest = 0, 0, 0
+	o.checkedOut = 0
 	switch {
 	case len(o.loose) == 0:
 		// Nothing has happened.

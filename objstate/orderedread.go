@@ -331,9 +331,9 @@ func (o *Ordered) Overflows() bool { return o.hasFetchedTooMuch() || o.HasManyRo
 // HasManyRows is like Overflows, but only for the rows that are checked out.
 func (o *Ordered) HasManyRows() bool { return o.checkedOut > o.stepBudget() }
 
-// hasFetchedTooMuch ignores the last fetch, or a range that exceeds the budget would be fetched for each of
-// its rows.
-func (o *Ordered) hasFetchedTooMuch() bool { return o.runs.recent-o.runs.last > o.k.s.RowBudget() }
+// hasFetchedTooMuch ignores the largest fetch. Otherwise a range that exceeds the budget would be
+// fetched for each of its rows, and one more range within a step would drop those of all its keys.
+func (o *Ordered) hasFetchedTooMuch() bool { return o.runs.recent-o.runs.largest > o.k.s.RowBudget() }
 
 // Loaded returns the number of rows that the table has ever fetched on demand.
 func (o *Ordered) Loaded() int64 { return o.runs.fetchedRows }

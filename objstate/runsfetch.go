@@ -17,9 +17,9 @@ type fetches struct {
 	staleBytes                 int64 // the part of fetchedBytes that forgetChanged has dropped
 	fetchedRows, fetchedWidths int64 // all rows that have ever been fetched, and their bytes
 	// recent counts the rows that have been fetched during the lane's current event, or since the last
-	// shed. A wide row counts as several. last is the part of the last fetch.
-	recent, last int64
-	weight       int64 // like recent, but never reset
+	// shed. A wide row counts as several. last and largest are the parts of two of these fetches.
+	recent, last, largest int64
+	weight                int64 // like recent, but never reset
 
 	loading *spine // the result of loadAll, while that runs
 }
@@ -106,8 +106,8 @@ func (f *fetches) remember(key []byte, x fetchedRange, bytes int64) {
 // forgetFetched drops all fetched ranges, and returns the number of their keys.
 func (f *fetches) forgetFetched() (keys int) {
 	keys = len(f.fetched)
-	f.fetched, f.fetchedBytes, f.recent, f.last = nil, 0, 0, 0
-	f.staleBytes = 0
+	f.fetched, f.fetchedBytes, f.staleBytes = nil, 0, 0
+	f.recent, f.last, f.largest = 0, 0, 0
 	return keys
 }
 
@@ -229,6 +229,7 @@ func (r *Runs) fetch(windows []keyWindow) {
 	}
 	r.recent += r.last
 	r.weight += r.last
+	r.largest = max(r.largest, r.last)
 }
 
 // lookup returns the stored rows that some keys select, as of the snapshot r.h.p.committed afterwards. The
