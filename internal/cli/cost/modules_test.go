@@ -59,7 +59,7 @@ func TestModulesMatch(t *testing.T) {
 		{"internal/storage/fetch/fill.go", `rules.maxBytes/(\d+)`, maxGet / bridgedGap},
 		{"internal/storage/fetch/plan.go", `wanted/(\d+)`, gapShare},
 		{"internal/storage/fetch/fetch.go", `GETs; 0: (\d+) on a remote`, inFlight},
-		{"internal/worker/lane/gather.go", `gatheredRows = 1 << (\d+)`, bits.Len(waitingRows) - 1},
+		{"internal/worker/lane/gather.go", ` stepRows = 1 << (\d+)`, bits.Len(waitingRows) - 1},
 		{"objstate/memory.go", `maxPreloadBytes = (\d+) << 20`, preloadBytes >> 20},
 		{"internal/coord/policy.go", `p.SmallBytes, (\d+)<<10`, smallRun >> 10},
 		{"internal/coord/policy.go", `cmp.Or\(p.Level0, (\d+)`, smallFanIn},
