@@ -1,0 +1,5 @@
+-- A table and its totals in format 19. This script belongs to its bucket, so do not edit it.
+CREATE TABLE orders (id bigint PRIMARY KEY, store int, cents bigint, rate numeric, note text)
+  WITH (connector = 'file', url = 'in/orders/*.jsonl', debezium = true, watch = '1s');
+
+CREATE MATERIALIZED VIEW totals AS SELECT store, sum(cents) AS cents, count(DISTINCT note) AS notes FROM orders GROUP BY store;
