@@ -28,13 +28,15 @@ import (
 	"github.com/sabot-stream/sabot/objstore/file"
 )
 
-// memory is the server's --memory.
-const memory = 512 << 20
+// memory is the server's --memory. It gets more for each subscriber, or the benchmark would measure
+// the collections of a heap that is at its limit.
+const memory, subscriberMemory = 512 << 20, 100 << 10
 
 // request is the argument of the child process.
 type request struct {
 	Bucket, Profile string
 	Network         *fault.Model // between the server and the bucket; may be nil
+	Subscribers     int64
 }
 
 // Serve is the entry point of the child process. It serves the bucket of the JSON request in arg until
@@ -54,10 +56,11 @@ func Serve(ctx context.Context, arg string, in io.Reader, w io.Writer) error {
 		bucket = fault.NewNetwork(*r.Network).Bucket(bucket)
 	}
 	bucket = metered.Wrap(bucket, clock.Real(), func(metered.Call) { requests.Add(1) }, nil)
-	heap, shared := server.LimitProcess(memory)
-	db := session.Open(session.Options{Bucket: bucket, Memory: memory, Shared: shared, Timeout: time.Hour})
+	limit := memory + r.Subscribers*subscriberMemory
+	heap, shared := server.LimitProcess(limit)
+	db := session.Open(session.Options{Bucket: bucket, Memory: limit, Shared: shared, Timeout: time.Hour})
 	defer db.Close()
-	opt := server.Options{Connections: math.MaxInt, Memory: memory, Heap: heap, Log: slog.Default()}
+	opt := server.Options{Connections: math.MaxInt, Memory: limit, Heap: heap, Log: slog.Default()}
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		return err

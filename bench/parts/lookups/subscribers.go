@@ -29,7 +29,8 @@ type Subscribers struct {
 
 // Bench starts a server with n subscribers, and prints its peak memory and its CPU time for each change.
 func (o Subscribers) Bench(ctx context.Context, n int, w io.Writer) (err error) {
-	sabot, err := startServer(ctx, o.Program, request{Bucket: o.Bucket, Network: &o.Network, Profile: o.Profile})
+	sabot, err := startServer(ctx, o.Program,
+		request{Bucket: o.Bucket, Network: &o.Network, Profile: o.Profile, Subscribers: int64(n)})
 	if err != nil {
 		return err
 	}
