@@ -112,6 +112,34 @@ func (w Watermarks) ByClock(now time.Time) time.Time {
 	return now.Add(-delay).Truncate(min(max(w.Idle, time.Second), time.Minute))
 }
 
+// TimeComponents returns, by node, the connected component through which watermarks reach the node.
+// A component is named by the id of its first source. Sources without event time connect nothing,
+// and the nodes that read only such sources get -1.
+func (p *Plan) TimeComponents() []int {
+	component := make([]int, len(p.Nodes))
+	join := func(a, b int) int {
+		if a < 0 || b < 0 || a == b {
+			return max(a, b)
+		}
+		for i, c := range component {
+			if c == max(a, b) {
+				component[i] = min(a, b)
+			}
+		}
+		return min(a, b)
+	}
+	for i, n := range p.Nodes { // in topological order
+		component[i] = -1
+		if n.Source != nil && p.WatermarksOf(n).Timed() {
+			component[i] = i
+		}
+		for _, in := range n.Inputs {
+			component[i] = join(component[i], component[in])
+		}
+	}
+	return component
+}
+
 // WatermarksOf returns the watermark strategy of a source.
 func (p *Plan) WatermarksOf(source *Node) (w Watermarks) {
 	if source.IsMirrored() { // a plain copy has no event time, and a plan may have thousands of them

@@ -73,27 +73,7 @@ func isUnordered(w plan.Watermarks) bool { return w.Timed() && !w.Ordered }
 // source can follow the watermark of related sources. Sources without event time have no watermark
 // and are excluded.
 func setComponents(manifest *pb.Manifest, p *plan.Plan) {
-	component := make([]int, len(p.Nodes)) // by node: its first source, or -1
-	join := func(a, b int) int {
-		if a < 0 || b < 0 {
-			return max(a, b)
-		}
-		for i, c := range component {
-			if c == max(a, b) {
-				component[i] = min(a, b)
-			}
-		}
-		return min(a, b)
-	}
-	for i, n := range p.Nodes { // in topological order
-		component[i] = -1
-		if n.Source != nil && p.WatermarksOf(n).Timed() {
-			component[i] = i
-		}
-		for _, in := range n.Inputs {
-			component[i] = join(component[i], component[in])
-		}
-	}
+	component := p.TimeComponents()
 	// The label matters only in components with several sources and at least one idle timeout.
 	sources, idle := map[int]int{}, map[int]bool{}
 	for i, n := range p.Nodes {

@@ -13,7 +13,6 @@ import (
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/base/workcount"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
-	"github.com/sabot-stream/sabot/internal/operators/stateless"
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/plan/udf"
 	"github.com/sabot-stream/sabot/internal/planner"
@@ -115,11 +114,14 @@ type builder struct {
 	effects   []earlyEffects // by node id
 	limit     *limiter
 	align     *aligner
-	gate      *gate
-	pacer     *callPacer              // nil if the job calls no external function
-	peers     map[string]*sourcePeers // by source
-	closed    map[string]*base.Time   // by operator; see operator.Lane.Closed
-	reported  map[string]bool         // the operators that the manifest lists
+
+	components map[string]int // see componentsOf
+	tracks     int
+	gate       *gate
+	pacer      *callPacer              // nil if the job calls no external function
+	peers      map[string]*sourcePeers // by source
+	closed     map[string]*base.Time   // by operator; see operator.Lane.Closed
+	reported   map[string]bool         // the operators that the manifest lists
 }
 
 // latest implements operator.Lane.Latest. It takes the minimum over the sources, because an
@@ -159,7 +161,9 @@ func (b *builder) planSources(st *planner.Stage) exchange.Stage {
 		n = 0
 	}
 	b.stages[st.ID] = &stageLanes{n: n}
-	b.limit, b.align = newLimiter(b.opt.Rate, b.opt.Clock), newAligner(n)
+	b.limit = newLimiter(b.opt.Rate, b.opt.Clock)
+	b.components, b.tracks = componentsOf(b.opt.Graph.Plan, b.manifest)
+	b.align = newAligner(n, b.tracks)
 	b.peers = map[string]*sourcePeers{}
 	for _, src := range st.Sources {
 		b.peers[src.Spec.Name] = newSourcePeers(n)
@@ -337,6 +341,7 @@ func (b *builder) lane(ctx context.Context, st *planner.Stage, i int) error {
 			overdue:      b.opt.Overdue,
 			readFailures: b.opt.Reads,
 			align:        b.align,
+			tracks:       make([]trackState, b.tracks),
 			progress:     b.set.progress,
 			snapshots:    b.set.snapshots,
 			backpressure: &b.set.backpressure,
@@ -435,87 +440,6 @@ func (b *builder) delayedInputs(st *planner.Stage, committed []base.Time) map[in
 		}
 	}
 	return delayed
-}
-
-// splits creates a lane's source inputs and assigns the group's splits round-robin. Ended splits
-// need a lane too, because every report must cover them.
-func (b *builder) splits(ctx context.Context, st *planner.Stage, l *sourceLane, heads map[int][]target) error {
-	// Each lane repeats this walk in the same order, so all lanes agree on the owner of a split.
-	// Ended splits do not advance k, because they would skew the balance of the remaining work.
-	k, twinLane := 0, map[checkpoint.TwinKey]int{}
-	for index, src := range st.Sources {
-		impl, ok := src.Spec.Impl.(connectors.Source)
-		if !ok {
-			return fmt.Errorf("source %q: %T does not implement connectors.Source",
-				src.Spec.Name, src.Spec.Impl)
-		}
-		in := &sourceInput{
-			name:         src.Spec.Name,
-			table:        src.Spec.TableName(),
-			index:        index,
-			positioned:   src.Positioned,
-			spec:         src.Spec.Source,
-			impl:         impl,
-			recorder:     newRecorder(src),
-			pacer:        b.pacer.of(src),
-			sharedClient: b.set.clients.Of(src.Spec.Name),
-			schema:       src.Out.Columns,
-			where:        src.Where,
-			dictionaries: src.Enabled.Has(operator.EmitDictionaries),
-			flow:         b.opt.Flows[src.Spec.Name],
-			to:           heads[src.Spec.ID],
-			sent:         base.NoTime,
-			peers:        b.peers[src.Spec.Name],
-			mirror:       src.Spec.Mirror,
-		}
-		if src.Spec.IsMirrored() {
-			in.copying = impl.Capabilities().Capture.Copying
-		} else {
-			in.capture = impl.Capabilities().Capture
-			p := b.opt.Graph.Plan
-			in.downstream = func() []*plan.Node { return p.Downstream(p.Node(in.name)) }
-			in.hidden = onlyBuilds(b.manifest, in)
-		}
-		var err error
-		if in.time, err = stateless.NewTimeAssigner(src.Spec.TimeSpec(), src.Out.Columns); err != nil {
-			return fmt.Errorf("source %q: %w", src.Spec.Name, err)
-		}
-		in.router = l.newRouter(ctx, b.opt.Graph, in)
-		l.connectAssigners(in, src.Watermarks)
-		// The source has its own committed watermark, because the splits that raised it may be
-		// gone.
-		committed := checkpoint.SourceOf(b.manifest, src.Spec.Name)
-		in.live, in.high = committed.GetLive(), checkpoint.WatermarkOf(committed)
-		in.sequential, in.twins = committed.GetSequential(), committed.GetTwins()
-		in.twinsDiffer = committed.GetTwinsDiffer()
-		in.truncated, in.skipsEmpty = committed.GetTruncated(), committed.GetSkipsEmpty()
-		in.schemas = newSchemaUses(committed.GetSchemas())
-		in.parallel, in.truncations = !in.sequential && len(committed.GetSplits()) > 1, committed.GetTruncations()
-		if err := in.setColumns(committed.GetSchema()); err != nil {
-			return err
-		}
-		l.inputs = append(l.inputs, in)
-		for _, s := range committed.GetSplits() {
-			if s.Group != b.set.group {
-				continue
-			}
-			owner := k % b.stages[st.ID].n
-			if _, captures := connectors.AsCapture(impl); in.sequential || captures { // tables may share a reader
-				owner = sequentialLane
-			}
-			owner = withTwins(twinLane, committed, s, owner)
-			if !s.Ended {
-				k++
-			}
-			if owner == l.index {
-				l.splits = append(l.splits, resumed(in, s))
-			}
-		}
-	}
-	shareReads(l.inputs)
-	linkTwins(l.splits)
-	l.showSplits()
-	return nil
 }
 
 // rangeName returns the range component of the lane's output ids. It is unique within the job,

@@ -1,31 +1,72 @@
 package lane
 
 import (
-	"cmp"
 	"slices"
 	"time"
 
+	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/plan"
 )
 
-// track is a set of sources that are merged and aligned by event time. Builds have their own, because
-// they begin far in the past, and the serving results would get no row until they have caught up.
+// track is a set of sources that are merged and aligned by event time. Tracks take turns, so a backlog
+// delays only the sources whose rows meet its own. The builds of a component have a track of their
+// own, because they begin far in the past, and the serving results would get no row until they have
+// caught up.
 type track int
-
-const (
-	servingTrack track = iota
-	buildTrack
-	trackCount
-)
-
-func (t track) other() track { return buildTrack - t }
 
 func (in *sourceInput) track() track {
 	if in.hidden {
-		return buildTrack
+		return track(2*in.component + 1)
 	}
-	return servingTrack
+	return track(2 * in.component)
+}
+
+// componentsOf numbers the components of the sources, and returns the number of their tracks.
+// All sources without event time form one component.
+func componentsOf(p *plan.Plan, manifest *pb.Manifest) (bySource map[string]int, tracks int) {
+	labels := p.TimeComponents()
+	ids := map[string]int{}
+	for i, n := range p.Nodes {
+		ids[n.Name] = i
+	}
+	twins := map[string]int{} // a source with each value of pb.Source.Twins
+	for _, src := range manifest.Sources {
+		id := ids[src.Name]
+		if src.Twins == "" || labels[id] < 0 {
+			continue
+		}
+		twin, ok := twins[src.Twins]
+		if !ok {
+			twins[src.Twins] = id
+			continue
+		}
+		// Twins share a reader, so neither can advance without the other.
+		from, to := labels[id], labels[twin]
+		for i, label := range labels {
+			if label == from {
+				labels[i] = to
+			}
+		}
+	}
+	bySource = map[string]int{}
+	numbers := map[int]int{}
+	for _, src := range manifest.Sources {
+		label := labels[ids[src.Name]]
+		if _, ok := numbers[label]; !ok {
+			numbers[label] = len(numbers)
+		}
+		bySource[src.Name] = numbers[label]
+	}
+	return bySource, 2 * len(numbers)
+}
+
+// trackState is what a lane knows of a track.
+type trackState struct {
+	front    base.Time    // lowest watermark of the splits that may have rows
+	lastRead uint64       // the latest activeSplit.lastRead of its splits
+	best     *activeSplit // as of the last call of choose; nil if no split is readable
 }
 
 // next returns the split to read, or nil. If that must wait for other lanes, it also returns a channel that
@@ -34,7 +75,7 @@ func (l *sourceLane) next(now time.Time) (*activeSplit, <-chan struct{}) {
 	due := func(s *activeSplit) bool { return !s.ended && !s.paused && s.silence.Quiet() && !s.retry.After(now) }
 	// Empty splits are still polled during a quantum.
 	if s := l.scheduler.current; s != nil && !s.paused && !slices.ContainsFunc(l.splits, due) {
-		return s, l.aheadAt(s, min(s.watermark, l.front[s.in.track()]))
+		return s, l.aheadAt(s, min(s.watermark, l.tracks[s.in.track()].front))
 	}
 	// Apply notifications first, so that a split with new rows competes now, not at its next poll.
 	for _, s := range l.splits {
@@ -42,23 +83,29 @@ func (l *sourceLane) next(now time.Time) (*activeSplit, <-chan struct{}) {
 			s.retry = time.Time{}
 		}
 	}
+	l.choose(now)
+	var ready *trackState
 	var waiting *activeSplit
 	var moved <-chan struct{}
-	for _, t := range [...]track{l.lastTrack.other(), l.lastTrack} {
-		s := l.choose(now, t)
+	for i := range l.tracks {
+		t := &l.tracks[i]
+		s := t.best
 		if s == nil {
 			continue
 		}
 		ahead := l.aheadAt(s, s.watermark)
-		if ahead == nil && !s.retry.After(now) {
-			return s, nil
+		if ahead == nil && !s.retry.After(now) && (ready == nil || t.lastRead < ready.lastRead) {
+			ready = t
 		}
-		if moved == nil { // The first channel also reports the moves since the first track was examined.
+		if moved == nil { // The first channel also reports the moves since its track was examined.
 			moved = ahead
 		}
 		if waiting == nil || s.retry.Before(waiting.retry) {
 			waiting = s
 		}
+	}
+	if ready != nil {
+		return ready.best, nil
 	}
 	return waiting, moved
 }
@@ -73,7 +120,7 @@ func (l *sourceLane) noteTurn(s *activeSplit) {
 	l.reads++
 	s.lastRead = l.reads
 	s.in.lastRead = l.reads
-	l.lastTrack = s.in.track()
+	l.tracks[s.in.track()].lastRead = l.reads
 }
 
 // alignedAt returns watermark, unless the split need not wait for other lanes. The watermark of unordered
@@ -85,46 +132,37 @@ func (s *activeSplit) alignedAt(watermark base.Time) base.Time {
 	return watermark
 }
 
-// choose implements a k-way merge by event time: it picks the track's readable split with the
-// lowest watermark, and breaks ties round-robin. If none is readable, it picks the next one due for a
-// poll.
-func (l *sourceLane) choose(now time.Time, t track) *activeSplit {
-	competes := func(s *activeSplit) bool { return s.in.track() == t && s.readable() }
-	// Splits without event time tie with the lowest watermark, so that neither kind starves.
-	lowest := base.EndOfTime
-	for _, s := range l.splits {
-		if competes(s) && s.in.assigners != nil && !s.retry.After(now) {
-			lowest = min(lowest, s.watermark)
-		}
+// choose sets trackState.best. It implements a k-way merge by event time for each track.
+func (l *sourceLane) choose(now time.Time) {
+	for i := range l.tracks {
+		l.tracks[i].best = nil
 	}
-	watermark := func(s *activeSplit) base.Time {
-		if s.in.assigners == nil {
-			return lowest
-		}
-		return s.watermark
-	}
-	var best *activeSplit
 	for _, s := range l.splits {
-		if !competes(s) {
+		if !s.readable() {
 			continue
 		}
-		if best == nil {
-			best = s
-			continue
-		}
-		// Readiness takes precedence, or an empty split with the lowest watermark would starve the
-		// rest.
-		order := 0
-		if s.retry.After(now) || best.retry.After(now) {
-			order = s.retry.Compare(best.retry)
-		}
-		// Sources take turns before their splits do, or a topic would wait for each of a thousand files.
-		turn := cmp.Or(cmp.Compare(s.in.lastRead, best.in.lastRead), cmp.Compare(s.lastRead, best.lastRead))
-		if cmp.Or(order, cmp.Compare(watermark(s), watermark(best)), turn) < 0 {
-			best = s
+		if t := &l.tracks[s.in.track()]; t.best == nil || s.precedes(t.best, now) {
+			t.best = s
 		}
 	}
-	return best
+}
+
+// precedes reports whether s is read before another split of its track. The lower watermark wins, and
+// ties are broken round-robin.
+func (s *activeSplit) precedes(other *activeSplit, now time.Time) bool {
+	// Readiness takes precedence, or an empty split with the lowest watermark would starve the rest.
+	isWaiting := s.retry.After(now) || other.retry.After(now)
+	if isWaiting && !s.retry.Equal(other.retry) {
+		return s.retry.Before(other.retry)
+	}
+	if s.in.assigners != nil && s.watermark != other.watermark {
+		return s.watermark < other.watermark
+	}
+	// Sources take turns before their splits do, or a topic would wait for each of a thousand files.
+	if s.in.lastRead != other.in.lastRead {
+		return s.in.lastRead < other.in.lastRead
+	}
+	return s.lastRead < other.lastRead
 }
 
 // maxUpcoming limits connectors.OpenRequest.Upcoming.

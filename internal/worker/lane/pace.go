@@ -59,9 +59,9 @@ func chunkRows(rowsPerSecond int) int {
 // time waits for the slowest lane of the same track. This bounds the number of open windows.
 type aligner struct {
 	mu      sync.Mutex
-	next    [trackCount][]base.Time // each lane's next watermark; base.EndOfTime if it has nothing to read
-	step    [trackCount][]base.Time // largest recent advance of each lane in one read
-	changed chan struct{}           // closed and replaced when a lane moves
+	next    [][]base.Time // by track, each lane's next watermark; base.EndOfTime if it has nothing to read
+	step    [][]base.Time // by track, the largest recent advance of each lane in one read
+	changed chan struct{} // closed and replaced when a lane moves
 }
 
 // A lane may lead by minSlack or by stepSlack reads, whichever is more.
@@ -70,11 +70,11 @@ const (
 	stepSlack = 4
 )
 
-func newAligner(lanes int) *aligner {
+func newAligner(lanes, tracks int) *aligner {
 	a := &aligner{changed: make(chan struct{})}
-	for t := range trackCount {
-		a.next[t] = slices.Repeat([]base.Time{base.NoTime}, lanes)
-		a.step[t] = make([]base.Time, lanes)
+	for range tracks {
+		a.next = append(a.next, slices.Repeat([]base.Time{base.NoTime}, lanes))
+		a.step = append(a.step, make([]base.Time, lanes))
 	}
 	return a
 }

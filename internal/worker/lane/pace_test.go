@@ -59,55 +59,55 @@ func TestChunksShortenUnderALimit(t *testing.T) {
 }
 
 func TestAligner(t *testing.T) {
-	a := newAligner(3)
+	a := newAligner(3, 1)
 	const s = base.Time(1_000_000)
-	a.set(0, servingTrack, 10*s)
-	a.set(1, servingTrack, 12*s)
-	if a.ahead(0, servingTrack, base.NoTime) != nil {
+	a.set(0, 0, 10*s)
+	a.set(1, 0, 12*s)
+	if a.ahead(0, 0, base.NoTime) != nil {
 		t.Error("a lane that reads a split's first rows waits")
 	}
-	if a.ahead(0, servingTrack, 10*s) == nil {
+	if a.ahead(0, 0, 10*s) == nil {
 		t.Error("lane 0 does not wait for lane 2, which has not begun")
 	}
-	a.set(2, servingTrack, 11*s)
-	if a.ahead(0, servingTrack, 10*s) != nil {
+	a.set(2, 0, 11*s)
+	if a.ahead(0, 0, 10*s) != nil {
 		t.Error("the lowest lane waits")
 	}
-	if a.ahead(1, servingTrack, 12*s) == nil {
+	if a.ahead(1, 0, 12*s) == nil {
 		t.Error("a lane two seconds ahead does not wait")
 	}
-	if a.ahead(2, servingTrack, 11*s) != nil {
+	if a.ahead(2, 0, 11*s) != nil {
 		t.Error("a lane within the slack waits")
 	}
-	a.advanced(1, servingTrack, s)
-	if a.ahead(1, servingTrack, 12*s) != nil {
+	a.advanced(1, 0, s)
+	if a.ahead(1, 0, 12*s) != nil {
 		t.Error("a lane waits that is as far ahead as two of its reads")
 	}
 	for range 20 {
-		a.advanced(1, servingTrack, 0)
+		a.advanced(1, 0, 0)
 	}
-	if a.ahead(1, servingTrack, 12*s) == nil {
+	if a.ahead(1, 0, 12*s) == nil {
 		t.Error("a large read is never forgotten")
 	}
-	a.set(0, servingTrack, base.EndOfTime)
-	a.set(2, servingTrack, base.EndOfTime)
-	if a.ahead(1, servingTrack, 12*s) != nil {
+	a.set(0, 0, base.EndOfTime)
+	a.set(2, 0, base.EndOfTime)
+	if a.ahead(1, 0, 12*s) != nil {
 		t.Error("a lane waits for others that have ended")
 	}
 }
 
 func TestAlignerWakesWhenTheLowestMoves(t *testing.T) {
-	a := newAligner(2)
-	a.set(0, servingTrack, 0)
-	changed := a.ahead(1, servingTrack, 1<<40)
+	a := newAligner(2, 1)
+	a.set(0, 0, 0)
+	changed := a.ahead(1, 0, 1<<40)
 	select {
 	case <-changed:
 		t.Fatal("the lane ahead does not wait")
 	default:
 	}
-	a.set(0, servingTrack, 1<<40)
+	a.set(0, 0, 1<<40)
 	<-changed
-	if a.ahead(1, servingTrack, 1<<40) != nil {
+	if a.ahead(1, 0, 1<<40) != nil {
 		t.Error("a lane waits for one that has caught up")
 	}
 }

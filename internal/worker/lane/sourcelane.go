@@ -41,14 +41,13 @@ type sourceLane struct {
 	gate         *gate
 	congested    bool // some sources were paused at the last call of pauseSplits
 	scheduler    splitScheduler
-	front        [trackCount]base.Time // lowest watermark of the splits that may have rows
-	lastTrack    track                 // of the latest read
-	wake         chan struct{}         // signaled for a snapshot, for new rows, and when sources may resume
-	peerMoved    chan struct{}         // signaled when a lane's summary of a source changes
-	parkedAt     time.Time             // when the lane last began to wait for peerMoved
-	reads        uint64                // logical clock for LRU order
-	found        uint64                // discovery count that splits reflects
-	awaited      bool                  // a backfill waits for a checkpoint at which the lane has caught up
+	tracks       []trackState
+	wake         chan struct{} // signaled for a snapshot, for new rows, and when sources may resume
+	peerMoved    chan struct{} // signaled when a lane's summary of a source changes
+	parkedAt     time.Time     // when the lane last began to wait for peerMoved
+	reads        uint64        // logical clock for LRU order
+	found        uint64        // discovery count that splits reflects
+	awaited      bool          // a backfill waits for a checkpoint at which the lane has caught up
 	rounds       laneRounds
 	hasLiveRows  atomic.Bool // since the last barrier, from a split that keeps up
 }
@@ -301,15 +300,17 @@ func (l *sourceLane) advance() error {
 
 // publishFront tells the aligner how far the lane has read each track.
 func (l *sourceLane) publishFront() {
-	l.front = [trackCount]base.Time{base.EndOfTime, base.EndOfTime} // empty splits do not hold other lanes back
+	for i := range l.tracks {
+		l.tracks[i].front = base.EndOfTime // empty splits do not hold other lanes back
+	}
 	for _, s := range l.splits {
 		if s.readable() && s.in.assigners != nil && !s.silence.Quiet() {
-			t := s.in.track()
-			l.front[t] = min(l.front[t], s.watermark)
+			t := &l.tracks[s.in.track()]
+			t.front = min(t.front, s.watermark)
 		}
 	}
-	for t := range trackCount {
-		l.align.set(l.index, t, l.front[t])
+	for i, t := range l.tracks {
+		l.align.set(l.index, track(i), t.front)
 	}
 }
 

@@ -34,6 +34,7 @@ type sourceInput struct {
 	name         string
 	table        string // for messages; see plan.SourceSpec.Table
 	hidden       bool   // readers see none of its results before it has caught up
+	component    int    // see componentsOf
 	isSkipped    bool   // the open round does not wait for it
 	lastRead     uint64 // the latest activeSplit.lastRead of its splits
 	catchUp      catchUp
