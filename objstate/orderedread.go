@@ -332,7 +332,7 @@ func (o *Ordered) Overflows() bool { return o.hasFetchedTooMuch() || o.HasManyRo
 func (o *Ordered) HasManyRows() bool { return o.checkedOut > o.stepBudget() }
 
 // hasFetchedTooMuch ignores the largest fetch. Otherwise a range that exceeds the budget would be
-// fetched for each of its rows, and one more range within a step would drop those of all its keys.
+// fetched for each of its rows, and one more range within a step would drop the ranges of all keys.
 func (o *Ordered) hasFetchedTooMuch() bool { return o.runs.recent-o.runs.largest > o.k.s.RowBudget() }
 
 // Loaded returns the number of rows that the table has ever fetched on demand.

@@ -9,11 +9,11 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 )
 
-// A job that is behind takes large steps, because nobody waits for each second's result. Its checkpoint
-// interval doubles, its compactions wait, and its lanes hold rows and changes for longer.
+// A job that is behind takes large steps, because its intermediate results are outdated anyway. Its
+// checkpoint interval doubles, its compactions wait, and its lanes hold rows and changes for longer.
 //
-// Checkpoints cover the whole job, so this applies only while every result is behind. Whatever else
-// forces a checkpoint still does; see checkpointDue.
+// Checkpoints cover the whole job, so this applies only while every result is behind. All other
+// reasons for a checkpoint still apply; see checkpointDue.
 
 const (
 	// maxStride bounds the intervals that a crash makes the job repeat.
@@ -21,7 +21,7 @@ const (
 	// maxStepTime is a further bound for long intervals. Compactions wait no longer either, or the stored
 	// bytes of an overloaded job would far exceed the live bytes.
 	maxStepTime = time.Minute
-	// minBacklogAge tells a backlog from a burst.
+	// minBacklogAge distinguishes a backlog from a burst.
 	minBacklogAge = time.Second
 )
 
@@ -35,7 +35,7 @@ type catchUp struct {
 	stride time.Duration // the longer checkpoint interval; 0 unless the job takes large steps
 }
 
-// updateCatchUp decides on the size of the job's steps, and tells the workers.
+// updateCatchUp decides on the size of the job's steps, and sends it to the workers.
 func (m *Machine) updateCatchUp() {
 	c := &m.catchUp
 	if ages := m.backlogAges(); !maps.Equal(ages, c.ages) {
@@ -137,7 +137,7 @@ func (m *Machine) isFirstBuild() bool {
 }
 
 // readingTime returns how long the job reads between the end of a checkpoint and the next, at least.
-// Some flushes take time in proportion to all rows so far, such as that of a window over a whole
+// Some flushes take time in proportion to all rows so far, as for a window function over a whole
 // partition. Checkpoints in close succession would then leave a backlog no time, even a partial one.
 func (m *Machine) readingTime() time.Duration {
 	if len(m.catchUp.ages) == 0 {

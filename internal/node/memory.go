@@ -63,7 +63,7 @@ func limitMemory(limit int64, dedicated bool) {
 var largeHeapOnce sync.Once
 
 // prepareLargeHeap allocates the ballast, and enables huge pages. It disables the collector meanwhile:
-// either allocation would start a collection, and that of hugePages would inflate the heap goal.
+// either allocation would start a collection, and the one in hugePages would inflate the heap goal.
 func prepareLargeHeap(limit int64) {
 	defer debug.SetGCPercent(debug.SetGCPercent(-1))
 	memlimit.Ballast()

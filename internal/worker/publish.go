@@ -20,10 +20,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/base/clock"
-	"github.com/sabot-stream/sabot/internal/rows/schemacodec"
 	"github.com/sabot-stream/sabot/internal/worker/lane"
-	"github.com/sabot-stream/sabot/internal/worker/merge"
-	"github.com/sabot-stream/sabot/internal/worker/pack"
 	"github.com/sabot-stream/sabot/objstate"
 	"github.com/sabot-stream/sabot/objstore"
 )
@@ -417,171 +414,6 @@ func (p *publisher) counted(next readPart, rows *int64, a *attempts) readPart {
 	}
 }
 
-// deliver streams one output part to a sink, as the rows of out. filter may be nil. If no row
-// remains, the sink is not called, and sent is false.
-func deliver(
-	ctx context.Context, sink connectors.Sink, out connectors.Output, next readPart, filter *rejectFilter, isLast bool,
-) (sent bool, err error) {
-	atEnd := false
-	read := func() ([]arrow.RecordBatch, bool, error) {
-		if atEnd {
-			return nil, false, filter.endOfRows(ctx)
-		}
-		recs, more, err := next()
-		if err == nil && !sink.Capabilities().Dictionaries { // the sink may have changed since the snapshot
-			recs, err = pack.WithoutDictionaries(recs)
-		}
-		if err == nil && filter != nil {
-			recs, err = filter.section(ctx, recs)
-			atEnd = isLast && !more // one more call shows that the sink has handled these records
-		}
-		return recs, more || atEnd, err
-	}
-	rows := &outputRows{read: read}
-	defer rows.close()
-	sent = rows.fill()
-	if sent {
-		out.Rows = rows
-		if filter != nil {
-			out.Reject = filter.reject
-		}
-		err = sink.Publish(ctx, out)
-		if err != nil && rows.err == nil {
-			return false, &sinkError{out.ID.Sink, fmt.Errorf("publish %s: %w", out.ID, err)}
-		}
-	}
-	// A sink skips an output that it already has, but its refused rows must still be counted.
-	for filter != nil && rows.Next() {
-	}
-	// Prefer a read error to the sink's error, since it is the cause and may be transient.
-	if rows.err != nil {
-		return false, fmt.Errorf("publish %s: %w", out.ID, rows.err)
-	}
-	return sent, nil
-}
-
-// parts returns a reader of sections. With start, any reconciliation rows come first.
-func (p *publisher) parts(
-	ctx context.Context, manifest *pb.Manifest, o *pb.Output, sink connectors.Sink, sections []*pb.Section, start bool,
-) (readPart, error) {
-	if p.mirrors[o.Sink] != "" && len(o.Sections) == 0 {
-		return withoutRows(o.Schema), nil
-	}
-	rest := p.sections.all(ctx, manifest, sections)
-	if o.Merged || o.Provisional {
-		schema, err := schemacodec.Decode(o.Schema)
-		if err != nil {
-			return nil, err
-		}
-		if key := mergeKey(sink, schema); len(key) > 0 {
-			rest = p.sections.filtered(ctx, manifest, sections, func() rowFilter { return merge.NewFilter(key) })
-		}
-	}
-	// Lanes net their own rows, but a source transaction may span lanes and checkpoints. Only an atomic
-	// output can be netted here: an edit of the job may change the rows between two attempts.
-	if op := p.logs[o.Sink]; op != "" && sink.Capabilities().Transactional {
-		rest = p.sections.filtered(ctx, manifest, sections, func() rowFilter { return merge.NewNet(op) })
-	}
-	if !start || !checkpoint.Reconciles(o) {
-		return rest, nil
-	}
-	first, err := p.reconciliation(ctx, manifest, o)
-	if err != nil {
-		return nil, err
-	}
-	return func() ([]arrow.RecordBatch, bool, error) {
-		if first == nil {
-			recs, more, err := rest()
-			for i := 0; o.Truncate && i < len(recs); i++ {
-				recs[i] = withOpColumn(recs[i])
-			}
-			return recs, more, err
-		}
-		recs, more, err := first()
-		if !more {
-			first = nil
-		}
-		return recs, more || len(sections) > 0, err
-	}, nil
-}
-
-// sweep removes the outputs of earlier runs from every sink, including the sink of dead letters.
-func (p *publisher) sweep(ctx context.Context, manifest *pb.Manifest) error {
-	for name, sink := range p.sinks {
-		if err := p.sweepSink(ctx, manifest, name, sink); err != nil {
-			return err
-		}
-	}
-	if sink := p.dead; sink != nil {
-		return p.sweepSink(ctx, manifest, deadSink, sink)
-	}
-	return nil
-}
-
-func (p *publisher) sweepSink(ctx context.Context, manifest *pb.Manifest, name string, sink connectors.Sink) error {
-	ctx = p.storage.retries.monitored(ctx, name)
-	if err := fenceOldRuns(ctx, manifest, name, sink); err != nil {
-		return err
-	}
-	if s, ok := sink.(connectors.OwnedSink); ok {
-		if _, err := removeRuns(ctx, s, manifest.Job, manifest.OldRuns); err != nil {
-			return fmt.Errorf("remove the outputs of earlier runs from sink %q: %w", name, err)
-		}
-		return nil
-	}
-	// The rows of a sink that truncates are replaced at startup; see checkpoint.Reconcile.
-	if !sink.Capabilities().Truncates {
-		p.log.Info("sink cannot remove the outputs of earlier runs; remove them by hand",
-			"sink", name, "runs", manifest.OldRuns)
-	}
-	return nil
-}
-
-// removeStrays repeats the sweep of folders until ctx ends, with exponential backoff. A zombie of
-// an earlier run may write a file at any time, and die before it can withdraw the file.
-func (p *publisher) removeStrays(ctx context.Context, job string, runs []string) {
-	sinks := append(slices.Collect(maps.Values(p.sinks)), p.dead)
-	for wait := 10 * time.Second; ; wait = min(2*wait, time.Hour) {
-		for _, sink := range sinks {
-			s, ok := sink.(connectors.OwnedSink)
-			if !ok {
-				continue
-			}
-			removed, err := removeRuns(ctx, s, job, runs)
-			if len(removed) > 0 {
-				p.log.Warn("removed files that an earlier run wrote after --fresh; consumers may have read them",
-					"files", removed)
-			}
-			if err != nil && ctx.Err() == nil {
-				p.log.Warn("checking for files of earlier runs failed, retrying", "wait", wait, "error", err)
-			}
-		}
-		if p.clock.Sleep(ctx, wait) != nil {
-			return
-		}
-	}
-}
-
-// removeRuns deletes all outputs of the given runs from a destination, even outputs of removed
-// sinks, and returns their names.
-func removeRuns(ctx context.Context, s connectors.OwnedSink, job string, runs []string) (names []string, err error) {
-	owners := make([]connectors.Owner, len(runs))
-	for i, run := range runs {
-		owners[i] = connectors.Owner{Job: job, Run: run}
-	}
-	outputs, err := s.Published(ctx, owners)
-	if err != nil {
-		return nil, err
-	}
-	for _, o := range outputs {
-		if err := s.Remove(ctx, o.Names); err != nil {
-			return names, err
-		}
-		names = append(names, o.Names...)
-	}
-	return names, nil
-}
-
 // report moves the finished work into r.
 func (p *publisher) report(r *pb.Report) {
 	p.mu.Lock()
@@ -612,14 +444,4 @@ func (p *publisher) relievesCongestion() bool {
 func (p *publisher) replaced(ctx context.Context) (bool, error) {
 	current, _, err := checkpoint.Store{Bucket: p.storage.bucket, Paths: p.storage.paths}.ReadBare(ctx)
 	return err == nil && current.Run != p.run, err
-}
-
-// fenceOldRuns locks earlier runs out of a sink, unless a committed sweep has already done so.
-func fenceOldRuns(ctx context.Context, manifest *pb.Manifest, name string, sink connectors.Sink) error {
-	if f, ok := sink.(connectors.Fencer); ok && checkpoint.Unswept(manifest) {
-		if err := f.Fence(ctx, manifest.Job, manifest.Instance.GetId(), manifest.OldRuns); err != nil {
-			return &sinkError{name, fmt.Errorf("fence the earlier runs of sink %q: %w", name, err)}
-		}
-	}
-	return nil
 }

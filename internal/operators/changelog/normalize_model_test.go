@@ -69,7 +69,7 @@ func (c *changeRecorder) Emit(b *batch.Batch) error {
 	})
 }
 
-// normalizeRig compares the changes of normalize with those of a map.
+// normalizeRig compares the changes of normalize with the changes of a map.
 type normalizeRig struct {
 	t         *testing.T
 	r         *rand.Rand

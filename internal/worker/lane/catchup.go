@@ -133,7 +133,7 @@ func (s *Set) KeepsInterval() bool {
 	if expectsSync || s.needsInterval || slices.ContainsFunc(s.keyed, hasFullStep) {
 		return true
 	}
-	// One lagging partition must not delay the rows of the others, unless nobody can see them yet.
+	// One lagging partition must not delay the rows of the others, unless their results are still hidden.
 	hasLiveRows := func(l *sourceLane) bool { return l.hasLiveRows.Load() }
 	return slices.ContainsFunc(s.sources, hasLiveRows) && !checkpoint.HasUnfinishedResults(s.manifest.Load())
 }

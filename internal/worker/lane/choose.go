@@ -62,7 +62,7 @@ func componentsOf(p *plan.Plan, manifest *pb.Manifest) (bySource map[string]int,
 	return bySource, 2 * len(numbers)
 }
 
-// trackState is what a lane knows of a track.
+// trackState is the progress of a track in one lane.
 type trackState struct {
 	front    base.Time    // lowest watermark of the splits that may have rows
 	lastRead uint64       // the latest activeSplit.lastRead of its splits

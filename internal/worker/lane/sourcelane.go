@@ -298,7 +298,7 @@ func (l *sourceLane) advance() error {
 	return nil
 }
 
-// publishFront tells the aligner how far the lane has read each track.
+// publishFront passes the front of each track to the aligner.
 func (l *sourceLane) publishFront() {
 	for i := range l.tracks {
 		l.tracks[i].front = base.EndOfTime // empty splits do not hold other lanes back
