@@ -37,7 +37,7 @@ func afterEachCollection(f func()) {
 const (
 	minGrowthBytes   = 128 << 20
 	minGrowthPercent = 20
-	growthPerScanned = 3 // bytes for each byte that a collection must scan for pointers
+	growthPerScanned = 8 // bytes for each byte that a collection must scan for pointers
 )
 
 // growthPercent returns the value of GOGC, given the bytes of the live heap and of its part with pointers.

@@ -12,7 +12,7 @@ func TestGrowthPercent(t *testing.T) {
 		{"before the first collection", 0, 0, 100},
 		{"a small heap", 100 * mib, 0, 100},
 		{"many pointers", 4000 * mib, 2000 * mib, 100},
-		{"some pointers", 3000 * mib, 500 * mib, 50},
+		{"some pointers", 3200 * mib, 200 * mib, 50},
 		{"no pointers", 256 * mib, 0, 50},
 		{"a large heap without pointers", 8000 * mib, 0, 20},
 	} {
