@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 
 	"github.com/sabot-stream/sabot/internal/rows/rowkey"
+	"github.com/sabot-stream/sabot/internal/rows/uncleared"
 	"github.com/sabot-stream/sabot/objstate/segment"
 )
 
@@ -30,6 +31,12 @@ func (l *rowLog) add(hash uint64, key, suffix []byte, op segment.Op) (row uint32
 		for i := range l.Cols {
 			l.Cols[i].Extend(l.capacity, 2*l.capacity)
 		}
+		if l.capacity > cap(l.Ops) {
+			l.Ops, l.KeyOffsets = doubled(l.Ops, l.capacity), doubled(l.KeyOffsets, l.capacity+1)
+		}
+	}
+	if end := len(l.KeyBytes) + 4 + len(key) + len(suffix); end > cap(l.KeyBytes) {
+		l.KeyBytes = doubled(l.KeyBytes, end)
 	}
 	l.KeyBytes = append(append(binary.BigEndian.AppendUint32(l.KeyBytes, rowkey.Hash32(hash)), key...), suffix...)
 	l.KeyOffsets, l.Ops = append(l.KeyOffsets, uint32(len(l.KeyBytes))), append(l.Ops, op)
@@ -38,6 +45,10 @@ func (l *rowLog) add(hash uint64, key, suffix []byte, op segment.Op) (row uint32
 	}
 	return row
 }
+
+// doubled returns a copy of s with room for 2n values. A log starts empty after each barrier, and append
+// would copy it five times over as it grows.
+func doubled[T uncleared.Value](s []T, n int) []T { return append(uncleared.WithCap[T](2*n), s...) }
 
 // copyValues sets the values of a row to those in a slot of a memtable.
 func (l *rowLog) copyValues(row uint32, from []Column, slot uint32) {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/arrow/vector"
+	"github.com/sabot-stream/sabot/internal/rows/uncleared"
 )
 
 // Take gathers the rows idx of a column, which must have a canonical type or be a dictionary. The
@@ -68,7 +69,7 @@ func (m *arena) bytes(n int) []byte {
 			return b[:n]
 		}
 	}
-	b := make([]byte, n, n+n/4)
+	b := uncleared.Make(n + n/4)[:n]
 	m.used = append(m.used, b)
 	return b
 }
