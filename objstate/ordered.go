@@ -19,7 +19,8 @@ import (
 // An operator that needs the columns of a row checks it out, with Add or Cursor.Row. That copies the row to
 // Cols, where it has one number however it was reached. The number is valid until the step ends with the
 // lane's event, even if the count has dropped to zero; but see Hold and Shed. The changes of these rows reach
-// the runs at the end of the step, or when their key is read.
+// the runs at the end of the step, or when their key is read. Matches is faster for an operator that changes
+// none of the rows that it reads.
 //
 // In the methods, slot is the slot of a key in Keys, and row is an index into Cols.
 type Ordered struct {
@@ -46,6 +47,7 @@ type Ordered struct {
 	lastWritten uint32
 
 	reads
+	matches  Matches
 	serial   uint64    // the last result of NextSerial, or 0 before the first
 	expiring *Expiring // nil unless the rows expire
 }
@@ -55,6 +57,7 @@ type Ordered struct {
 func (k *Keys) Ordered(spec Spec) *Ordered {
 	o := &Ordered{k: k, spec: spec, runs: k.s.newRuns(spec), rows: newCheckouts(spec), lastWritten: NoSlot}
 	o.Cols, o.Written, o.epoch = o.rows.cols, o.runs.Cols, 1
+	o.matches.Cols = segment.NewColumns(spec.Columns())
 	k.ordered = append(k.ordered, o)
 	return o
 }
@@ -328,6 +331,7 @@ func (o *Ordered) list(row uint32) {
 func (o *Ordered) EndStep() {
 	o.writeBack()
 	o.forgetWindows()
+	o.matches.reset()
 	o.runs.recent, o.runs.last, o.runs.largest = 0, 0, 0
 	o.checkedOut = 0
 	switch {
@@ -377,6 +381,7 @@ func (o *Ordered) free(slot uint32, keep uint8) {
 // usage returns the memory of the table, apart from its runs.
 func (o *Ordered) usage() usage {
 	u := o.rows.usage().add(usage{allocated: int64(4*(cap(o.loose)+cap(o.dirty))) + o.reads.bytes()})
+	u.allocated += o.matches.bytes()
 	for _, c := range o.changes {
 		u = u.add(c.usage())
 	}
@@ -390,6 +395,7 @@ func (o *Ordered) usage() usage {
 func (o *Ordered) release() {
 	if o.rows.live == 0 {
 		o.rows.release()
+		o.matches.release()
 		o.loose, o.dirty, o.keys, o.windows, o.hits = nil, nil, nil, nil, nil
 	}
 	for _, c := range o.changes {

@@ -38,6 +38,7 @@ type window struct {
 	prefix int // the length of a key without its suffix
 	// If the key has no other rows checked out than these hits, a further hit need not be searched among them.
 	checkedOut uint32
+	firstMatch uint32 // the number of its first row in Matches, if that row is there
 }
 
 // search returns the index of the first row whose suffix is at least the given one.

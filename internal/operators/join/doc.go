@@ -28,8 +28,9 @@
 //
 // join.Watermark expires rows at the end of their window, a fixed time after their event time, or
 // at a time in one of their columns. plan.go derives which applies, and which rows must be stored
-// at all. filtered.go drops rows that can never match. log.go and runtimefilter.go are
-// optimizations that planner rules enable; skip them on a first reading.
+// at all. filtered.go drops rows that can never match. matches.go reads the build entries
+// of a whole batch in columns. log.go and runtimefilter.go are optimizations that planner rules
+// enable; skip them on a first reading.
 //
 // If the condition compares the inputs with <, > or BETWEEN, their tables may be sorted, and a
 // probe then reads only a range (rangeplan.go, ranges.go, intervals.go). If one input is a scalar

@@ -38,6 +38,7 @@ type join struct {
 	// key slots of the selected rows
 	slots      []uint32
 	probes     []probeRow
+	probeSlots []uint32 // scratch
 	candidates []pair   // equal keys; not yet checked by condition
 	ready      []pair   // not yet emitted
 	obsolete   []uint32 // build-side entries to delete after the batch

@@ -17,6 +17,9 @@ func (j *join) probe(out operator.Collector) error {
 	if other.expires != nil {
 		return j.probeByTime(out)
 	}
+	if m := j.readMatches(); m != nil {
+		return j.probeMatches(m, out)
+	}
 	for v := range j.probes {
 		switch x := &j.probes[v]; {
 		case x.null || x.slot == objstate.NoSlot:
@@ -50,12 +53,9 @@ func (j *join) probeKey(v int, out operator.Collector) error {
 		}
 	case !sole.Exists():
 		return nil
-	case j.spec.How == plan.InnerJoin && other.mayHaveMarkers() && isMarker(sole.Suffix(), false):
-		x.keyFound = true
-		return nil // A selective filter leaves mostly markers, and checking one out would copy all columns.
 	default:
 		x.keyFound = true
-		if err := j.pairWithCopies(v, sole.Row(), out); err != nil {
+		if err := j.pairWithCopies(v, sole.Row(), 1, out); err != nil {
 			return err
 		}
 	}
@@ -103,7 +103,7 @@ func (j *join) probeOrdered(v int, r keyRange, out operator.Collector) error {
 		e := c.Row()
 		x.keyFound = true
 		if !j.bounded || j.inInterval(x, e) {
-			if err := j.pairWithCopies(v, e, out); err != nil {
+			if err := j.pairWithCopies(v, e, table.Count(e), out); err != nil {
 				return err
 			}
 		}
@@ -127,9 +127,9 @@ func (j *join) probeOrdered(v int, r keyRange, out operator.Collector) error {
 const firstCheck = 16
 
 // pairWithCopies pairs probe v with each copy of an entry of an ordered side.
-func (j *join) pairWithCopies(v int, e uint32, out operator.Collector) error {
+func (j *join) pairWithCopies(v int, e uint32, copies int64, out operator.Collector) error {
 	x, other := &j.probes[v], j.state[1-j.in]
-	for i := range other.ordered.Count(e) {
+	for i := range copies {
 		j.addCandidate(v, x, e).repeat = i > 0
 		if n := len(j.candidates); operator.EstimatesWidth(n) && operator.FullOfPairs(n, j.b, other.width(e)) {
 			if err := j.emitMatches(out); err != nil {

@@ -83,7 +83,8 @@ func (j *join) probeTime(v int, out operator.Collector) error {
 	first, last := j.partnerTimes(x)
 	for c := other.expires.From(x.slot, first); c.Valid() && c.Time() <= last; c.Next() {
 		x.keyFound = true
-		if err := j.pairWithCopies(v, c.Row(), out); err != nil {
+		e := c.Row()
+		if err := j.pairWithCopies(v, e, other.ordered.Count(e), out); err != nil {
 			return err
 		}
 		if other.unique {

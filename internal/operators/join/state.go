@@ -17,6 +17,8 @@ type joinState struct {
 	*joinSide
 	rows *rowstore.Rows
 	cols []objstate.Column // indexed by entry
+	// During probeMatches, an entry is a row of matches instead, and cols has its columns.
+	matches *objstate.Matches
 
 	// If isBlind is set, rows are stored with objstate.Ordered.Write. Either way, written has their columns.
 	isBlind bool
@@ -86,7 +88,10 @@ func (s *joinState) delete(e uint32) {
 }
 
 func (s *joinState) suffixOf(e uint32) []byte {
-	if s.ordered == nil {
+	switch {
+	case s.matches != nil:
+		return s.matches.Suffix(e)
+	case s.ordered == nil:
 		return s.table.Suffix(e)
 	}
 	return s.ordered.Suffix(e)
