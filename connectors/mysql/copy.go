@@ -9,6 +9,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/internal/ledger"
 	"github.com/sabot-stream/sabot/connectors/mysql/internal/server"
+	"github.com/sabot-stream/sabot/internal/storage/readahead"
 )
 
 const (
@@ -133,10 +134,12 @@ func (t *table) isSpoiledBy(c ledger.Change) bool {
 }
 
 // chunkRows returns the number of rows for the next chunk of a table.
-func (f *feed) chunkRows(t *table) int {
+func (f *feed) chunkRows(ctx context.Context, t *table) int {
 	rows := firstChunkRows
 	if t.rowBytes > 0 {
-		rows = copyChunkBytes / t.rowBytes
+		// Each connection holds a chunk, and together they must not fill the heap of a small process.
+		bytes := min(copyChunkBytes, readahead.Limit(ctx)/int64(f.links.limit))
+		rows = int(bytes) / t.rowBytes
 	}
 	return max(1, min(rows, copyChunkDeliveries*f.deliveryRows()))
 }
@@ -146,7 +149,7 @@ func (f *feed) startChunks(ctx context.Context, t *table) {
 	if len(t.at.Ranges) == 0 {
 		t.at.Ranges = []*keyRange{{}}
 	}
-	c, limit := chunker{relation: t.relations[t.copyOrder[t.at.Relation]]}, f.chunkRows(t)
+	c, limit := chunker{relation: t.relations[t.copyOrder[t.at.Relation]]}, f.chunkRows(ctx, t)
 	w := t.newWave()
 	w.apply = func(ctx context.Context, r *read, b rowBatch) error { return f.applyChunk(ctx, t, r.keys, b) }
 	missing := f.links.limit - len(t.at.Ranges)

@@ -90,7 +90,7 @@ func (f *feed) startEvents(ctx context.Context, t *table) (err error) {
 	}
 	w := t.newWave()
 	w.apply = func(ctx context.Context, _ *read, b rowBatch) error { return f.applyEvents(ctx, t, b) }
-	q := chunkQuery{chunker: c, keys: keyRange{After: t.at.After, Until: t.at.Until}, limit: f.chunkRows(t)}
+	q := chunkQuery{chunker: c, keys: keyRange{After: t.at.After, Until: t.at.Until}, limit: f.chunkRows(ctx, t)}
 	f.startRead(ctx, w, nil, q.run)
 	return nil
 }

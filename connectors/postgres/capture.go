@@ -64,11 +64,12 @@ type decoder struct {
 	lsn         lsn // as in position
 	rows, bytes int // decoded and not yet delivered
 	maxRows     int
+	maxBytes    int
 	commitTime  int64 // of the transaction that is being decoded, in microseconds; 0: none
 	pace        connectors.Pace
 }
 
-func (d *decoder) full() bool { return d.rows >= d.pace.Limit(d.maxRows) || d.bytes >= maxChunkBytes }
+func (d *decoder) full() bool { return d.rows >= d.pace.Limit(d.maxRows) || d.bytes >= d.maxBytes }
 
 func newCapture(table connectors.CapturedTable, env connectors.Env) *capture {
 	source := table.Source.(interface{ options() Source }).options().inJob(env)

@@ -11,15 +11,16 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/storage/readahead"
 )
 
-// A copier holds at most (rangesAhead + 2) * (blocksPerRange + 2) blocks, each of about
-// maxChunkBytes.
 const (
 	copyConnections = 4
 	rangesAhead     = 4
 	blocksPerRange  = 4
 	minRangeRows    = 256
+	// maxBlocks is the number of blocks that a copier may hold.
+	maxBlocks = (rangesAhead + 2) * (blocksPerRange + 2)
 	// connectDelay separates the starts of the connections, so that a short copy needs only one.
 	connectDelay = 100 * time.Millisecond
 	// maxBlocking is how long DDL and a copy wait for each other's locks before the copy gives way.
@@ -89,7 +90,14 @@ func (b block) release() {
 	}
 }
 
-func (f *feed) newTableCopy(t *capture) *tableCopy {
+// blockBytes returns the size of a block. Full chunks would take half the heap of a small process, which
+// would then spend its time collecting garbage.
+func blockBytes(ctx context.Context) int {
+	const least = 64 << 10
+	return int(min(maxChunkBytes, max(least, readahead.Limit(ctx)/maxBlocks)))
+}
+
+func (f *feed) newTableCopy(ctx context.Context, t *capture) *tableCopy {
 	c := &tableCopy{model: t.fork(), op: connectors.OpInsert, unclaimed: "true", bound: t.at.After}
 	if t.at.After != nil {
 		c.unclaimed = t.order.predicate(">", t.at.After)
@@ -102,7 +110,7 @@ func (f *feed) newTableCopy(t *capture) *tableCopy {
 	}
 	blockRows := int64(f.maxRows)
 	if t.catalog.Rows > 0 && t.catalog.Bytes > 0 {
-		blockRows = min(blockRows, maxChunkBytes*t.catalog.Rows/t.catalog.Bytes)
+		blockRows = min(blockRows, int64(blockBytes(ctx))*t.catalog.Rows/t.catalog.Bytes)
 	}
 	c.rangeRows = max(minRangeRows, blocksPerRange*int(blockRows))
 	return c
@@ -117,7 +125,7 @@ func (f *feed) startCopier(ctx context.Context, db *pgx.Conn, tables []*tableCop
 		return nil, fmt.Errorf("export the snapshot: %w", err)
 	}
 	c := &copier{ranges: make(chan *keyRange, rangesAhead), tables: tables, queries: f.queries,
-		limits: decoder{lsn: f.lsn, maxRows: f.maxRows, pace: f.pace}}
+		limits: decoder{lsn: f.lsn, maxRows: f.maxRows, maxBytes: blockBytes(ctx), pace: f.pace}}
 	c.admit = func(t *capture, plan func(admission) error) error {
 		c.querying.Lock()
 		defer c.querying.Unlock()

@@ -153,7 +153,7 @@ func (f *feed) copyRows(ctx context.Context, db *pgx.Conn, tables []*capture, tu
 				return t, err
 			}
 		}
-		copies = append(copies, f.newTableCopy(t))
+		copies = append(copies, f.newTableCopy(ctx, t))
 	}
 	// The copy of a table without a key would start over each time.
 	yields := !slices.ContainsFunc(tables, func(t *capture) bool { return len(t.order) == 0 })

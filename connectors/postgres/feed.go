@@ -87,7 +87,7 @@ type feed struct {
 func newFeed(req connectors.LogRequest) *feed {
 	tables := req.Tables
 	f := &feed{
-		decoder: decoder{maxRows: cmp.Or(req.MaxRows, defaultRows), pace: req.Pace},
+		decoder: decoder{maxRows: cmp.Or(req.MaxRows, defaultRows), maxBytes: maxChunkBytes, pace: req.Pace},
 		log:     cmp.Or(req.Log, slog.New(slog.DiscardHandler)),
 		out:     make(chan delivery, queueDepth),
 		wake:    func() {},

@@ -161,7 +161,7 @@ func (f *feed) flushRowsOf(ctx context.Context, t, fork *capture) error {
 // existingKeys returns the keys of the rows that a repair replaces, with a NUL between their
 // values.
 func (f *feed) existingKeys(ctx context.Context, db *pgconn.PgConn, t *capture) (map[string]bool, error) {
-	if err := f.newTableCopy(t).lock(ctx, db); err != nil {
+	if err := f.newTableCopy(ctx, t).lock(ctx, db); err != nil {
 		return nil, err
 	}
 	var result *pgconn.Result

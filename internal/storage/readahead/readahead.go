@@ -72,6 +72,14 @@ func WithBudget(ctx context.Context, b *Budget) context.Context {
 	return context.WithValue(ctx, budgetKey{}, b)
 }
 
+// Limit returns the size in bytes of the budget of ctx, for a consumer that reads ahead by other means.
+func Limit(ctx context.Context) int64 {
+	if budget, ok := ctx.Value(budgetKey{}).(*Budget); ok {
+		return budget.limit
+	}
+	return DefaultBudget
+}
+
 // Reader runs planned reads in the background, in the order of their planning. It and its reads are
 // safe for concurrent use.
 type Reader struct {
