@@ -21,6 +21,7 @@ var onRequest = []string{"iceberg", "edits", "checkpoints"}
 var sections = []section{
 	// Each job takes Sabot at least five seconds.
 	{"flink-heavy", flink + "-queries q18,q19,q20 -events 4M", "-events 100k"},
+	{"flink-light", flink + "-queries q1,q4,q14,q21 -events 14M", "-events 100k"},
 	{"tpch", tpch + "--scale 1 --no-views --runs 3", "--scale 0.01"},
 	{"views", tpch + "--scale 0.25 --no-once", "--scale 0.01"},
 	{"dbsp", "bin/sabot-bench dbsp --json --duckdb .tools/duckdb --events 2M", "--events 10k"},
