@@ -271,16 +271,43 @@ func (w *orderedWorld) slice() {
 
 func (w *orderedWorld) prefetch() {
 	var slots []uint32
-	var suffixes []string
+	var keys, suffixes []string
 	for range w.r.IntN(12) {
 		key, suffix := w.randomRow()
-		slots, suffixes = append(slots, w.slot(key)), append(suffixes, suffix)
+		slots, keys, suffixes = append(slots, w.slot(key)), append(keys, key), append(suffixes, suffix)
 	}
-	if w.r.IntN(3) == 0 {
-		w.table.PrefetchAll(slots)
+	w.checkMatches(slots, keys) // Earlier reads may have left complete or outdated windows.
+	if w.r.IntN(3) > 0 {
+		w.table.Prefetch(slots, func(i int) []byte { return []byte(suffixes[i]) })
+		w.checkMatches(slots, keys)
 		return
 	}
-	w.table.Prefetch(slots, func(i int) []byte { return []byte(suffixes[i]) })
+	w.table.PrefetchAll(slots)
+	w.checkMatches(slots, keys)
+}
+
+// checkMatches compares the matches of some keys with the model. It returns false if the keys need
+// cursors.
+func (w *orderedWorld) checkMatches(slots []uint32, keys []string) bool {
+	m := w.table.Matches(slots)
+	if m == nil {
+		return false
+	}
+	for i, key := range keys {
+		var got, want []string
+		for row, end := m.Of(i); row < end; row++ {
+			if m.Count(row) > 0 {
+				got = append(got, fmt.Sprintf("%q %d %q", m.Suffix(row), m.Count(row), m.Cols[1].Strings[row]))
+			}
+		}
+		for _, suffix := range w.now.live(key) {
+			want = append(want, fmt.Sprintf("%q %d %q", suffix, w.now[key][suffix], w.textOf(suffix)))
+		}
+		if !slices.Equal(got, want) {
+			w.t.Fatalf("%s has the matches %.200s, want %.200s", key, fmt.Sprint(got), fmt.Sprint(want))
+		}
+	}
+	return true
 }
 
 func (w *orderedWorld) release() {

@@ -197,3 +197,30 @@ func TestSpillWithinAcceptsMissingSlots(t *testing.T) {
 		t.Errorf("the second row is %x", c.Suffix())
 	}
 }
+
+func TestMatchesNeedCurrentWindows(t *testing.T) {
+	w := newOrderedWorld(t, 0)
+	w.restart(0, false)
+	for n := range 100 {
+		w.add(fmt.Sprint(n%2), suffixOf(n), int64(1+n%3))
+	}
+	keys := []string{"0", "1", "absent", "0"}
+	var slots []uint32
+	for _, key := range keys {
+		slots = append(slots, w.slot(key))
+	}
+	if w.checkMatches(slots, keys) {
+		t.Error("there are matches before a prefetch")
+	}
+	w.table.PrefetchAll(slots)
+	if !w.checkMatches(slots, keys) {
+		t.Error("there are no matches after a prefetch")
+	}
+	if rows := len(w.table.matches.rows); rows != 100 {
+		t.Errorf("%d rows were copied, want each of the 100 once", rows)
+	}
+	w.add("1", suffixOf(1), -1)
+	if w.checkMatches(slots, keys) {
+		t.Error("there are matches after a write")
+	}
+}
