@@ -42,19 +42,21 @@ func backfillJoin(withKey bool) func(*benchmark, context.Context) error {
 }
 
 // buildOverQuery compares the CPU time of building a view of a join with that of running its query once, on
-// one thread. Grouping by a column of the orders rules out eager aggregation.
+// one thread. The customers of the view can change, so it must store the orders. Grouping by a column of
+// the orders rules out eager aggregation.
 func buildOverQuery(groups string) func(*benchmark, context.Context) error {
 	query := fmt.Sprintf("SELECT %s, count(*) AS n, sum(cents) AS cents "+
 		"FROM orders JOIN customers ON customers.id = customer GROUP BY %[1]s", groups)
 	const files = "CREATE VIEW orders AS SELECT * FROM 'in/orders/*.parquet';" +
-		"CREATE VIEW customers AS SELECT * FROM 'in/customers/*.parquet';"
+		"CREATE VIEW customers AS SELECT * FROM 'customers.parquet';"
 	return func(b *benchmark, ctx context.Context) error {
 		tables := shop(3*b.large, query)
-		for i := range tables {
-			tables[i].appendOnly = true
-		}
+		tables[0].appendOnly = true
 		tables[0].columns = strings.Replace(tables[0].columns, " PRIMARY KEY", "", 1)
 		return b.withJob(ctx, tables, []string{query}, func(j *job) error {
+			if _, err := j.number(ctx, "COPY customers TO 'customers.parquet'; SELECT 0"); err != nil {
+				return err
+			}
 			build, err := j.start(ctx, "--until-idle")
 			if err != nil {
 				return err
