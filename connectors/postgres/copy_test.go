@@ -12,6 +12,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/storage/readahead"
 	"github.com/sabot-stream/sabot/internal/testutil/servertest"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
@@ -397,5 +398,30 @@ func TestSnapshotFailsLate(t *testing.T) {
 	}
 	if err := f.follow(t.Context(), p, nil); !errors.Is(err, p.err) {
 		t.Errorf("the error is %v, want that of the snapshot", err)
+	}
+}
+
+func TestCopyReadsAheadWithinTheBudget(t *testing.T) {
+	t.Parallel()
+	const rows, rowBytes, budget = 2000, 2000, 4 << 20
+	m := newMirrorRig(t, server.Get(t), fmt.Sprintf(`create table wide (id int primary key, body text);
+		insert into wide select i, repeat('x', %d) from generate_series(1, %d) i`, rowBytes, rows))
+	m.maxRows = rows
+	m.start()
+	ctx := readahead.WithBudget(t.Context(), readahead.NewBudget(budget))
+	var copied, largest int64
+	tier.Wait(t, "the copy", func() bool {
+		chunks, err := m.reader.Read(ctx)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if c := chunks[0]; c.Rows != nil {
+			copied, largest = copied+c.Rows.NumRows(), max(largest, c.Rows.NumRows())
+			c.Rows.Release()
+		}
+		return copied == rows
+	})
+	if held := maxBlocks * (largest - 1) * rowBytes; held > budget {
+		t.Errorf("with blocks of %d rows, the copy may hold %d bytes", largest, held)
 	}
 }
