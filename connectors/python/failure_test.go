@@ -161,20 +161,11 @@ func TestReadsDoNotHideFailedAcknowledgments(t *testing.T) {
 	}
 }
 
-func TestAnAsynchronousWriteIsAnError(t *testing.T) {
+func TestAWriteThatYieldsIsAnError(t *testing.T) {
 	t.Parallel()
-	sink := sinkOf(t, declare(t, "", "handler = 'handlers:Asynchronous'"))
+	sink := sinkOf(t, declare(t, "", "handler = 'handlers:Generator'"))
 	err := sink.Publish(t.Context(), connectors.NewOutput(connectors.OutputID{}, record(t, kv, "{}")))
-	if err == nil || connectors.IsTransient(err) || !strings.Contains(err.Error(), "neither async nor a generator") {
+	if err == nil || connectors.IsTransient(err) || !strings.Contains(err.Error(), "must not be a generator") {
 		t.Error(err)
-	}
-}
-
-func TestAnAsynchronousAcknowledgmentIsRefused(t *testing.T) {
-	t.Parallel()
-	source := sourceOf(t, declare(t, "(n bigint)", "handler = 'handlers:AsynchronousQueue', args.folder = '.'"))
-	_, _, err := source.Describe(t.Context(), connectors.DescribeRequest{})
-	if !strings.Contains(fmt.Sprint(err), "committed must not be async") {
-		t.Errorf("got the error %v", err)
 	}
 }

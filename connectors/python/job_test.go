@@ -246,3 +246,16 @@ func TestArgumentsStayOutOfTheBucket(t *testing.T) {
 		t.Errorf("%q", shown)
 	}
 }
+
+func TestAsyncHandlersAreAwaited(t *testing.T) {
+	w := newJob(t, `create table src (n int)
+			with (connector = 'python', handler = 'handlers:AsyncQueue', args.folder = 'DIR');
+		create table dst with (connector = 'python', handler = 'handlers:AsyncFiles', args.folder = 'DIR/out');
+		insert into dst select * from src`)
+	w.Put("1.msg", `{"n":1}`)
+	w.Expect("run --until-idle", 0)
+	w.WantOutput(`{"n":1}`)
+	if left, _ := filepath.Glob(w.Dir + "/*.msg"); left != nil {
+		t.Errorf("%q are not acknowledged", left)
+	}
+}

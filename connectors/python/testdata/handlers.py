@@ -1,5 +1,6 @@
 """Handlers whose input and output are files in a folder."""
 
+import asyncio
 import json
 import os
 import time
@@ -162,11 +163,27 @@ class NeverAcknowledges:
         raise KeyError("no such receipt")
 
 
-class Asynchronous:
-    async def write(self, output_id, rows):
-        pass
+class Generator:
+    def write(self, output_id, rows):
+        yield
 
 
-class AsynchronousQueue(Queue):
+class AsyncQueue(Queue):
+    async def splits(self):
+        await asyncio.sleep(0)
+        return ["only"]
+
+    async def read(self, split, position):
+        for step in super().read(split, position):
+            await asyncio.sleep(0)
+            yield step
+
     async def committed(self, split, position):
-        pass
+        await asyncio.sleep(0)
+        super().committed(split, position)
+
+
+class AsyncFiles(Files):
+    async def write(self, output_id, rows):
+        await asyncio.sleep(0)
+        super().write(output_id, rows)

@@ -11,4 +11,6 @@
 // A nested value is an array of its children; see Shape. After a second, a function returns the
 // results that it has so far, and the remaining rows are sent again. The timeout therefore applies
 // to a row, regardless of the size of its batch.
+//
+// Every runner awaits the coroutines of the user's code, on the one event loop of runner/coroutines.py.
 package python

@@ -24,6 +24,7 @@ type Function struct {
 	Result         arrow.DataType
 	ParseJSON      bool          // jsonb values are Python objects instead of text
 	Timeout        time.Duration // for one row
+	Concurrency    int           // the calls that may wait at once in an interpreter; 0: one
 
 	cost callCost
 }
@@ -40,7 +41,7 @@ func (f *Function) Check(ctx context.Context) error {
 func (f *Function) define(ctx context.Context, in *Interpreter) error {
 	return in.Define(ctx, f, func() any {
 		return map[string]any{"id": f.ID, "kind": "function", "name": f.Name, "body": f.Body, "handler": f.Handler,
-			"arguments": f.shapeOf(f.Arguments), "result": f.shapeOf(f.Result)}
+			"arguments": f.shapeOf(f.Arguments), "result": f.shapeOf(f.Result), "concurrency": f.Concurrency}
 	})
 }
 

@@ -20,18 +20,19 @@ import (
 // Process is a udf.BatchHandler. Its fields must not change after the first use.
 //
 // A request has a list for each column of the keys, and their rows one key after the other. Times are
-// microseconds since 1970. The response covers the first keys, of which the last may have calls left.
+// microseconds since 1970. The response covers the first keys, some of which may have calls left.
 //
 //	{"id", "until", "ended", "single", "keys": [[...], ...], "states": [[state, used, timer, rows], ...],
 //	 "times": [...], "columns": [[...], ...]}
-//	-> [keys that are done, [[state or null, used, timer, rows taken], ...], [[key, result], ...],
+//	-> [first keys that are done, [[state or null, used, timer, rows taken], ...], [[key, result], ...],
 //	    [[key, index of the row or -1, time, error], ...]]
 type Process struct {
 	*Pool
-	Name, Body string
-	Handler    Handler // takes the place of Body, unless it is zero
-	ParseJSON  bool
-	Timeout    time.Duration // for one call
+	Name, Body  string
+	Handler     Handler // takes the place of Body, unless it is zero
+	ParseJSON   bool
+	Timeout     time.Duration // for one call
+	Concurrency int           // the keys whose calls may wait at once in an interpreter; 0: one
 }
 
 // A request ends at these limits. The runner has similar limits for its response.
@@ -66,7 +67,7 @@ func (p *Process) definer(r processRunner, input *udf.KeyedInput) func(context.C
 			return map[string]any{"id": r.id(), "kind": "process", "name": p.Name, "body": p.Body,
 				"handler": p.Handler, "keys": p.shapeOf(input.Keys), "columns": p.shapeOf(input.Columns),
 				"result": p.shapeOf(input.Results), "local": input.LocalTime, "ttl": input.TTL.Microseconds(),
-				"max_state": udf.MaxStateBytes}
+				"max_state": udf.MaxStateBytes, "concurrency": p.Concurrency}
 		})
 	}
 }

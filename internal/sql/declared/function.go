@@ -163,16 +163,18 @@ func Externalize(f *binder.Function, version string) {
 
 // pythonOptions are the options that all Python functions have.
 type pythonOptions struct {
-	version string // with the handler, because another handler is other code
-	handler python.Handler
-	rows    int
-	timeout time.Duration
+	version     string // with the handler, because another handler is other code
+	handler     python.Handler
+	rows        int
+	timeout     time.Duration
+	concurrency int
 }
 
 // decodePython decodes these options, and further ones.
 func decodePython(script string, f *binder.Function, o *Options, fields option.Fields) pythonOptions {
-	p := pythonOptions{rows: 2048, timeout: 30 * time.Second}
+	p := pythonOptions{rows: 2048, timeout: 30 * time.Second, concurrency: 1}
 	fields["version"], fields["rows"], fields["timeout"] = &p.version, &p.rows, &p.timeout
+	fields["concurrency"] = &p.concurrency
 	fields["handler"] = func(v option.Value) {
 		var err error
 		if p.handler, err = python.NewHandler(v.Text(), script); err != nil {
@@ -201,9 +203,10 @@ func (fs *Functions) asProcess(script string, f *binder.Function, o *Options) {
 		"ttl": func(v option.Value) { f.TTL = StateTTL(v) }, "keep_state": &keepsState,
 	})
 	Externalize(f, p.version)
-	f.External.InFlight, f.External.KeepsState = p.rows, keepsState
+	f.External.InFlight, f.External.Concurrency = p.rows, p.concurrency
+	f.External.KeepsState = keepsState
 	f.External.Handler = &python.Process{Pool: fs.pool(), Name: f.Name.Name, Body: f.Code, Handler: p.handler,
-		ParseJSON: f.ParseJSON, Timeout: p.timeout}
+		ParseJSON: f.ParseJSON, Timeout: p.timeout, Concurrency: p.concurrency}
 }
 
 func (fs *Functions) inPython(script string, f *binder.Function, o *Options) {
@@ -224,10 +227,11 @@ func (fs *Functions) inPython(script string, f *binder.Function, o *Options) {
 	f.Arguments = asText(f.Arguments, types.HasZone).(*arrow.StructType)
 	f.Result = asText(f.Result, python.IsOnlyText)
 	Externalize(f, p.version)
-	f.External.InFlight = p.rows
+	f.External.InFlight, f.External.Concurrency = p.rows, p.concurrency
 	f.External.Spreads = spreads
 	f.External.Caller = &python.Function{Pool: fs.pool(), ID: f.External.ID, Name: f.Name.Name, Body: f.Code,
-		Handler: p.handler, Arguments: f.Arguments, Result: f.Result, ParseJSON: f.ParseJSON, Timeout: p.timeout}
+		Handler: p.handler, Arguments: f.Arguments, Result: f.Result, ParseJSON: f.ParseJSON, Timeout: p.timeout,
+		Concurrency: p.concurrency}
 }
 
 func overHTTP(f *binder.Function, o *Options) {

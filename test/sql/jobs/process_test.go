@@ -81,6 +81,14 @@ func modelReminders(k int, rows []timedRow, end int) (out []string) {
 // Rows arrive out of order. The job crashes, and changes its lanes and workers.
 func TestProcessFunctionEqualsItsModel(t *testing.T) {
 	tier.Integration(t)
+	t.Run("def", func(t *testing.T) { checkReminders(t, reminders) })
+	// The calls of different keys overlap, and end in a random order.
+	concurrent := strings.NewReplacer("ttl = '45s'", "ttl = '45s', concurrency = 5",
+		"def f(key, row):", "import asyncio, random\n\tasync def f(key, row):\n\t\tawait asyncio.sleep(random.random() / 999)")
+	t.Run("async def", func(t *testing.T) { checkReminders(t, concurrent.Replace(reminders)) })
+}
+
+func checkReminders(t *testing.T, reminders string) {
 	t.Chdir(t.TempDir())
 	const keys, files, span = 12, 4, 300
 	const call = "select * from f(table t partition by k order by at)"
@@ -139,6 +147,8 @@ func TestProcessFunctionCalls(t *testing.T) {
 		{`yield from [[i] for i in range(20000 * (row.i - 1))]`, ordered, "a,19999"},
 		{"if row: key.timer = row.at\n\telse: yield [key.input_ended]", ordered, "a,False\na,True"},
 		{`import multiprocessing as m; yield m.get_context("fork").Pool(1).map(abs, [-7])`, ordered, "a,7"},
+		{"async def f(key, row): yield [row.i]", ordered, "a,1\na,2"},
+		{"async def f(key, row): return [[row.i]]", ordered, "a,1\na,2"},
 
 		{`key.state['a'] = [{row.i: 1}]; yield [1]`, ordered, "must be strings, unlike 1"},
 		{`yield [b'ab']`, ordered, "a value of type bytes is no text"},
@@ -149,6 +159,9 @@ func TestProcessFunctionCalls(t *testing.T) {
 		{`key.state['at'] = row.at; yield [1]`, ordered, "only JSON values, not datetime: store its isoformat()"},
 		{`key.state['big'] = 'x' * 2**20; yield [1]`, ordered, "the limit is 1048576"},
 		{`key.timer = 5; yield [1]`, ordered, "must be a datetime or None"},
+		{`key.timer = key.now.replace(tzinfo=None); yield [1]`, ordered, "needs a datetime with a time zone"},
+		{"async def f(key, row): yield {'y': 1}", ordered, "lacks the column 'x'\n  File \"<f>\", line 2"},
+		{`import asyncio; yield [asyncio.sleep(0)]`, ordered, "the coroutine sleep: put await before that call"},
 		{`key.timer = key.now; yield [1]`, ordered, "must be later"},
 		{`key.timer = key.now + (key.now - key.now).resolution * 10**10; yield [1]`, ordered, "despite key.input_ended"},
 		{`import os; os._exit(3); yield [1]`, ordered, "has died (exit status 3)"},

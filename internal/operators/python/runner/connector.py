@@ -6,6 +6,7 @@ import json
 import traceback
 from collections.abc import Mapping
 
+from .coroutines import items_of, result_of
 from .messages import dump_row
 from .usercode import describe, load_handler
 from .values import row_decoder
@@ -24,10 +25,11 @@ def kind_of(value):
     return "None" if value is None else f"a value of type {type(value).__name__}"
 
 
-def require_done(method, result):
-    """Fails if a call has only created a coroutine or a generator, which would lose its rows."""
-    if inspect.isawaitable(result) or inspect.isgenerator(result) or inspect.isasyncgen(result):
-        raise ContractError(f"{method} has returned {kind_of(result)}, but must be neither async nor a generator")
+def finish(method, result):
+    """Awaits the result of a call. It fails for a generator, which has not run and so would lose its rows."""
+    result = result_of(result)
+    if inspect.isgenerator(result) or inspect.isasyncgen(result):
+        raise ContractError(f"{method} has returned {kind_of(result)}, but must not be a generator")
 
 
 def in_microseconds(table):
@@ -76,15 +78,12 @@ class Runner:
             raise TypeError(f"{name} does not fit the table's args: {e}") from None
         except ValueError:  # it has no signature
             pass
-        # A short run may end before a failing acknowledgment has been reported.
-        if inspect.iscoroutinefunction(getattr(self.handler, "committed", None)):
-            raise TypeError(f"{name}.committed must not be async")
         self.has_key = definition["has_key"]
         self.pyarrow = __import__("pyarrow.ipc") if definition["takes_arrow"] else None
         columns = definition.get("columns", {})
         self.kinds = {n: c["kind"] for n, c in zip(columns.get("names", []), columns.get("children", []))}
         self.has_documents = "json" in self.kinds.values()
-        self.instance = self.steps = None
+        self.instance = self.generator = self.steps = None
 
     def call(self, request):
         if request["call"] == "methods":
@@ -94,16 +93,19 @@ class Runner:
                 self.instance = self.handler(**self.args)
             return getattr(self, request["call"])(request) or {}
         except (Exception, SystemExit) as e:
-            message, frame = describe(e), getattr(self.steps, "gi_frame", None)
+            message, frame = describe(e), self.frame_of_read()
             if isinstance(e, ContractError) and frame and request["call"] == "read":  # show the yield
                 message += "\n" + "".join(traceback.format_stack(frame, 1)).rstrip()
-            self.instance = self.steps = None  # their connections may be broken
+            self.instance = self.generator = self.steps = None  # their connections may be broken
             return {"error": message, "transient": isinstance(e, OSError)}
+
+    def frame_of_read(self):
+        return getattr(self.generator, "gi_frame", None) or getattr(self.generator, "ag_frame", None)
 
     def splits(self, _):
         if not hasattr(self.handler, "splits"):
             return None
-        ids = self.instance.splits()
+        ids = result_of(self.instance.splits())
         if isinstance(ids, str) or not hasattr(ids, "__iter__"):
             raise ContractError(f"splits must return a list of strings, but has returned {kind_of(ids)}")
         ids = list(ids)
@@ -119,7 +121,9 @@ class Runner:
 
     def read(self, request):
         if self.steps is None:
-            steps = self.instance.read(*self.place(request))
+            steps = self.generator = result_of(self.instance.read(*self.place(request)))
+            if inspect.isasyncgen(steps):
+                steps = items_of(steps)
             if not hasattr(steps, "__iter__"):
                 raise ContractError(f"read must yield (rows, position), but has returned {kind_of(steps)}")
             self.steps = iter(steps)
@@ -158,11 +162,11 @@ class Runner:
         return op == "delete"
 
     def committed(self, request):
-        require_done("committed", self.instance.committed(*self.place(request)))
+        finish("committed", self.instance.committed(*self.place(request)))
 
     def write(self, request):
         rows = self.arrow_table(request) if self.pyarrow else self.dicts(request)
-        require_done("write", self.instance.write(request["output"], rows))
+        finish("write", self.instance.write(request["output"], rows))
 
     def arrow_table(self, request):
         table = self.pyarrow.ipc.open_stream(base64.b64decode(request["arrow"])).read_all()

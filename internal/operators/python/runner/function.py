@@ -4,6 +4,7 @@ import ast
 import inspect
 import time
 
+from .coroutines import is_awaitable, resolved, result_of, run_concurrently
 from .usercode import SLICE_SECONDS, describe, load_handler, plpy
 from .values import decoder, encoder, nullable
 
@@ -25,7 +26,7 @@ def returns_value(node):
 
 def load_module(name, parameters, statements, filename, scope):
     """Runs a body without a return once, and returns the function that it defines."""
-    functions = [s for s in statements if isinstance(s, ast.FunctionDef)]
+    functions = [s for s in statements if isinstance(s, (ast.FunctionDef, ast.AsyncFunctionDef))]
     if len(functions) > 1:
         functions = [f for f in functions if f.name.lower() == name.lower()][-1:]
     if not functions or not returns_value(functions[0]):
@@ -95,17 +96,42 @@ class Runner:
             self.code = compile_body(definition["name"], arguments["names"], definition["body"])
         self.decoders = [decoder(c) for c in arguments["children"]]
         self.encode = encoder(definition["result"])
+        self.concurrency = definition["concurrency"]
 
     def call(self, request):
         columns = [c if d is None else map(nullable(d), c) for c, d in zip(request["columns"], self.decoders)]
+        rows, deadline = zip(*columns), time.monotonic() + SLICE_SECONDS
+        if self.concurrency > 1:
+            return self.call_concurrently(rows, min(self.concurrency, len(request["columns"][0])), deadline)
         code, encode, now, results = self.code, self.encode, time.monotonic, []
-        deadline = now() + SLICE_SECONDS
-        for row in zip(*columns):
+        for row in rows:
             try:
                 value = code(*row)
+                if is_awaitable(value):
+                    value = result_of(value)
                 results.append(None if value is None else encode(value))
             except (Exception, SystemExit) as e:
                 results.append({"error": describe(e)})
             if now() > deadline:
                 break
+        return results
+
+    def call_concurrently(self, rows, concurrency, deadline):
+        """Starts the calls in the order of their rows, so the results cover the first rows without a gap."""
+        results = []
+
+        async def worker():
+            while not results or time.monotonic() <= deadline:
+                row = next(rows, None)
+                if row is None:
+                    return
+                at = len(results)
+                results.append(None)
+                try:
+                    value = await resolved(self.code(*row))
+                    results[at] = None if value is None else self.encode(value)
+                except (Exception, SystemExit) as e:
+                    results[at] = {"error": describe(e)}
+
+        run_concurrently(worker, concurrency)
         return results

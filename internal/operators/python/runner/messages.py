@@ -5,14 +5,17 @@ import json
 from collections.abc import Mapping
 from datetime import date, time, timedelta
 from decimal import Decimal
+from types import CoroutineType
 
-from .values import BYTES
+from .values import BYTES, unawaited
 
 
 def plain(v):
     """Replaces a value that JSON lacks. It leaves those to dump that need their column, or all their digits."""
     if isinstance(v, (*BYTES, Decimal)):
         raise TypeError
+    if type(v) is CoroutineType:
+        raise ValueError(unawaited(v))
     if isinstance(v, (date, time)):
         return v.isoformat()
     if isinstance(v, timedelta):

@@ -3,11 +3,14 @@
 import collections
 import functools
 import inspect
+import itertools
 import json
 import re
 import time
 from datetime import datetime, timedelta
+from types import AsyncGeneratorType
 
+from .coroutines import is_awaitable, resolved, result_of, run_concurrently, run_without_loop
 from .function import compile_body
 from .usercode import SLICE_SECONDS, describe, load_handler
 from .values import EPOCH, NAIVE_EPOCH, encoder, nullable, row_decoder
@@ -70,6 +73,9 @@ class Key:
     def timer(self, at):
         if at is not None and not isinstance(at, datetime):
             raise TypeError(f"key.timer must be a datetime or None, not {type(at).__name__}")
+        if at is not None and at.tzinfo is None and self._runner.epoch.tzinfo is not None:
+            raise TypeError("key.timer needs a datetime with a time zone, because key.now has one: add a timedelta "
+                            "to key.now")
         self._timer = None if at is None else (at - (EPOCH if at.tzinfo else NAIVE_EPOCH)) // MICROSECOND
 
 
@@ -119,6 +125,7 @@ class Runner:
         self.encoders = [nullable(encoder(c, is_strict=True)) for c in definition["result"].get("children", [])]
         self.epoch = NAIVE_EPOCH if definition["local"] else EPOCH
         self.ttl, self.max_state = definition["ttl"], definition["max_state"]
+        self.concurrency = definition["concurrency"]
         self.load, self.dump = json.JSONDecoder().raw_decode, state_encoder()
 
     def encode(self, row):
@@ -137,28 +144,39 @@ class Runner:
             raise TypeError(f"a row must be a dict with the columns {', '.join(self.names)}, not {row!r:.60}")
         return [encode(v) for encode, v in zip(self.encoders, values)]
 
-    def collect(self, rows, index, output):
-        """Appends the rows that a call yields or returns."""
+    def collect(self, rows):
+        """Encodes the rows that a call yields or returns."""
+        if rows is None:
+            return ()
         if isinstance(rows, (dict, str, bytes)) or not hasattr(rows, "__iter__"):
             raise TypeError(f"a process function must yield its rows, but has returned {rows!r:.60}")
+        encoded = []
         for row in rows:
             try:
-                output.append((index, self.encode(row)))
+                encoded.append(self.encode(row))
             except Exception as e:
                 if inspect.isgenerator(rows):
                     rows.throw(e)  # so that the traceback shows the yield
                 raise
+        return encoded
 
-    def invoke(self, key, state, values, index, output):
-        """Makes one call, and returns the new state. Values is None for the timer.
+    async def collect_async(self, rows):
+        """Like collect, for the result of an async def."""
+        rows = await resolved(rows)
+        if not isinstance(rows, AsyncGeneratorType):
+            return self.collect(rows)
+        encoded = []
+        async for row in rows:
+            try:
+                encoded.append(self.encode(row))
+            except Exception as e:
+                await rows.athrow(e)  # as in collect
+                raise
+        return encoded
 
-        Each call parses the stored text. That undoes a failed call, and keeps results independent of batches.
-        """
-        key.state = self.load(state)[0] if state else {}
-        rows = self.code(key, None if values is None else self.row_of(values))
-        if rows is not None:
-            self.collect(rows, index, output)
-        if values is None and key._timer is not None and key._timer <= key._now:
+    def state_after(self, key, is_timer):
+        """Checks the key after a call, and returns its state as text."""
+        if is_timer and key._timer is not None and key._timer <= key._now:
             raise ValueError(f"the timer has fired at {key.now}, so its next time must be later than that")
         if not isinstance(key.state, dict):
             raise TypeError(f"key.state must remain a dict, not {type(key.state).__name__}")
@@ -170,42 +188,76 @@ class Runner:
         return state
 
     def call(self, request):
-        until, ended, times = request["until"], request["ended"], request["times"]
-        rows = list(zip(*request["columns"])) or [()] * len(times)  # a table may have no columns
-        invoke, ttl, clock = self.invoke, self.ttl, time.monotonic
-        deadline = 0 if request["single"] else clock() + SLICE_SECONDS
-        states, output, failures, state_bytes, first = [], [], [], 0, 0
+        batch = Batch(self, request)
+        if self.concurrency > 1:
+            run_concurrently(batch.work, min(self.concurrency, len(request["states"])))
+        else:
+            run_without_loop(batch.work())
+        return min(batch.unfinished, default=len(batch.states)), batch.states, batch.output, batch.failures
+
+
+class Batch:
+    """The calls of one request. A worker takes one key at a time, so the calls of a key never overlap."""
+
+    def __init__(self, runner, request):
+        self.runner, self.until, self.ended = runner, request["until"], request["ended"]
+        self.times = request["times"]
+        self.rows = list(zip(*request["columns"])) or [()] * len(self.times)  # a table may have no columns
+        firsts = itertools.accumulate((state[3] for state in request["states"]), initial=0)
+        self.keys = enumerate(zip(zip(*request["keys"]), request["states"], firsts))
+        self.deadline = 0 if request["single"] else time.monotonic() + SLICE_SECONDS
+        self.is_full, self.state_bytes = False, 0
+        self.states, self.output, self.failures = [], [], []
+        self.unfinished = []  # the keys that have calls left
+
+    async def work(self):
+        """Makes calls until the response is full. It waits only if the function has a concurrency."""
+        runner, times, rows, output, clock = self.runner, self.times, self.rows, self.output, time.monotonic
+        code, load, row_of, ttl = runner.code, runner.load, runner.row_of, runner.ttl
         key = Key()
-        key._runner, key.input_ended = self, ended
-        keys = zip(zip(*request["keys"]), request["states"])
-        for index, (key._values, (state, used, timer, count)) in enumerate(keys):
-            taken, is_called, has_fired, is_full = 0, False, False, False
+        key._runner, key.input_ended = runner, self.ended
+        if self.is_full:  # the other workers have not had to wait
+            return
+        for index, (key._values, (state, used, timer, count), first) in self.keys:
+            self.states.append(None)
+            taken, is_called, has_fired = 0, False, False
             while True:
-                if timer is not None and timer < (times[first + taken] if taken < count else until):
-                    if ended and has_fired:
+                if timer is not None and timer < (times[first + taken] if taken < count else self.until):
+                    if self.ended and has_fired:
                         break
                     now, values = timer, None
                 elif taken < count:
                     now, values = times[first + taken], rows[first + taken]
                 else:
                     break
-                if is_full:
-                    states.append((state if is_called else None, used, timer, taken))
-                    return index, states, output, failures
+                if self.is_full:
+                    self.unfinished.append(index)
+                    break
                 if values is None:
                     timer, has_fired = None, True
                 else:
                     taken += 1
-                key._now, key._timer, emitted = now, timer, len(output)
+                key._now, key._timer = now, timer
                 try:
-                    state = invoke(key, "" if ttl and state and now - used >= ttl else state, values, index, output)
+                    # Each call parses the stored text. That undoes a failed call, and keeps results independent
+                    # of batches.
+                    key.state = load(state)[0] if state and not (ttl and now - used >= ttl) else {}
+                    result = code(key, None if values is None else row_of(values))
+                    if type(result) is not AsyncGeneratorType and not is_awaitable(result):
+                        results = runner.collect(result)
+                    elif runner.concurrency > 1:
+                        results = await runner.collect_async(result)
+                    else:
+                        results = result_of(runner.collect_async(result))
+                    state = runner.state_after(key, values is None)
                     timer, used, is_called = key._timer, now if used is None else max(used, now), True
+                    for row in results:
+                        output.append((index, row))
                 except (Exception, SystemExit) as e:
-                    del output[emitted:]
-                    failures.append((index, -1 if values is None else taken - 1, now, describe(e)))
-                is_full = clock() > deadline or len(output) > MAX_RESPONSE_ROWS
-            states.append((state if is_called else None, used, timer, taken))
-            first, state_bytes = first + count, state_bytes + len(state)
-            if is_full or state_bytes > MAX_RESPONSE_STATE:
-                break
-        return len(states), states, output, failures
+                    self.failures.append((index, -1 if values is None else taken - 1, now, describe(e)))
+                if clock() > self.deadline or len(output) > MAX_RESPONSE_ROWS:
+                    self.is_full = True
+            self.states[index] = (state if is_called else None, used, timer, taken)
+            self.state_bytes += len(state)
+            if self.is_full or self.state_bytes > MAX_RESPONSE_STATE:
+                return

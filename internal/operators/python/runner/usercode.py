@@ -8,6 +8,7 @@ import sys
 import traceback
 
 SLICE_SECONDS = 1  # after this time, the rows so far are answered
+ASYNCIO = os.path.join(os.path.dirname(os.__file__), "asyncio", "")
 
 
 class plpy:
@@ -73,7 +74,7 @@ def import_from(folder, package):
 
 def describe(error):
     """Returns the message of an exception, and then the frames of the user's code."""
-    machinery = ("<sabot", "<frozen", os.path.dirname(importlib.__file__))
+    machinery = ("<sabot", "<frozen", os.path.dirname(importlib.__file__), ASYNCIO)
     frames = [f for f in traceback.extract_tb(error.__traceback__) if not f.filename.startswith(machinery)]
     if isinstance(error, SyntaxError):
         frames = []

@@ -3,6 +3,7 @@
 import json
 from datetime import datetime, timedelta, timezone
 from decimal import Decimal
+from types import CoroutineType
 
 EPOCH = datetime(1970, 1, 1, tzinfo=timezone.utc)
 NAIVE_EPOCH = datetime(1970, 1, 1)
@@ -75,8 +76,21 @@ def fields_of(v, names):
     return [v[n] if hasattr(v, "keys") else getattr(v, n) for n in names]
 
 
+def unawaited(coroutine):
+    coroutine.close()  # or Python would warn as well
+    return TypeError(f"a value is the coroutine {coroutine.__qualname__}: put await before that call")
+
+
+def to_bool(v):
+    if type(v) is CoroutineType:
+        raise unawaited(v)
+    return "true" if v else "false"
+
+
 def to_text(v):
     """Like str, but fails for a lone surrogate, which would arrive as U+FFFD."""
+    if type(v) is CoroutineType:
+        raise unawaited(v)
     text = str(v)
     if not text.isascii():
         text.encode()
@@ -104,7 +118,7 @@ def encoder(shape, is_strict=False):
         "list": lambda v: [children[0](e) for e in v],
         "struct": lambda v: [c(e) for c, e in zip(children, fields_of(v, shape["names"]))],
         "map": lambda v: [c(e) for pair in v.items() for c, e in zip(children, pair)],
-        "bool": lambda v: "true" if v else "false",
+        "bool": to_bool,
         "bytes": lambda v: memoryview(v).hex(),
         "json": lambda v: to_text(v) if isinstance(v, str) else to_json(v),
         "document": to_json,

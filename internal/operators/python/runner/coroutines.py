@@ -1,0 +1,71 @@
+"""Awaits the user's coroutines.
+
+An interpreter has one event loop, so that a client in a global variable outlives a call. The loop runs only while
+the job waits for a coroutine. Synchronous code runs outside it, and may start a loop of its own.
+"""
+
+import warnings
+
+_loop = None
+
+
+def is_awaitable(value):
+    """Like inspect.isawaitable, but fast enough for each result."""
+    return hasattr(type(value), "__await__")
+
+
+def event_loop():
+    global _loop
+    if _loop is None or _loop.is_closed():
+        import asyncio  # which would double the time that an interpreter takes to start
+
+        try:
+            with warnings.catch_warnings():
+                warnings.simplefilter("ignore", DeprecationWarning)
+                _loop = asyncio.get_event_loop()  # a module may have bound its locks to this loop
+        except RuntimeError:  # there is none
+            _loop = None
+        if _loop is None or _loop.is_closed():
+            _loop = asyncio.new_event_loop()
+            asyncio.set_event_loop(_loop)
+    return _loop
+
+
+async def resolved(value):
+    """Awaits a value until it is a result: a coroutine may return another."""
+    while is_awaitable(value):
+        value = await value
+    return value
+
+
+def result_of(value):
+    """Like resolved, for callers outside the loop."""
+    return event_loop().run_until_complete(resolved(value)) if is_awaitable(value) else value
+
+
+def items_of(generator):
+    """Iterates over an asynchronous generator, for callers outside the loop."""
+    while True:
+        try:
+            yield result_of(generator.__anext__())
+        except StopAsyncIteration:
+            return
+
+
+def run_concurrently(worker, copies):
+    """Runs copies of a coroutine function until all have returned."""
+    import asyncio
+
+    async def run():
+        await asyncio.gather(*(worker() for _ in range(copies)))
+
+    result_of(run())
+
+
+def run_without_loop(coroutine):
+    """Runs a coroutine that never waits."""
+    try:
+        coroutine.send(None)
+    except StopIteration:
+        return
+    raise RuntimeError("the coroutine needs an event loop")
