@@ -4,14 +4,16 @@ An interpreter has one event loop, so that a client in a global variable outlive
 the job waits for a coroutine. Synchronous code runs outside it, and may start a loop of its own.
 """
 
+import functools
 import warnings
 
 _loop = None
 
 
-def is_awaitable(value):
-    """Like inspect.isawaitable, but fast enough for each result."""
-    return hasattr(type(value), "__await__")
+@functools.lru_cache(maxsize=256)
+def is_awaitable(kind):
+    """Like inspect.isawaitable for a type. The cache makes it fast enough for each result."""
+    return hasattr(kind, "__await__")
 
 
 def event_loop():
@@ -33,14 +35,14 @@ def event_loop():
 
 async def resolved(value):
     """Awaits a value until it is a result: a coroutine may return another."""
-    while is_awaitable(value):
+    while is_awaitable(type(value)):
         value = await value
     return value
 
 
 def result_of(value):
     """Like resolved, for callers outside the loop."""
-    return event_loop().run_until_complete(resolved(value)) if is_awaitable(value) else value
+    return event_loop().run_until_complete(resolved(value)) if is_awaitable(type(value)) else value
 
 
 def items_of(generator):

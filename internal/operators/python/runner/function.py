@@ -107,7 +107,7 @@ class Runner:
         for row in rows:
             try:
                 value = code(*row)
-                if is_awaitable(value):
+                if is_awaitable(type(value)):
                     value = result_of(value)
                 results.append(None if value is None else encode(value))
             except (Exception, SystemExit) as e:

@@ -243,7 +243,7 @@ class Batch:
                     # of batches.
                     key.state = load(state)[0] if state and not (ttl and now - used >= ttl) else {}
                     result = code(key, None if values is None else row_of(values))
-                    if type(result) is not AsyncGeneratorType and not is_awaitable(result):
+                    if type(result) is not AsyncGeneratorType and not is_awaitable(type(result)):
                         results = runner.collect(result)
                     elif runner.concurrency > 1:
                         results = await runner.collect_async(result)
