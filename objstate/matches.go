@@ -3,7 +3,7 @@ package objstate
 // Matches is a read-only copy of all rows of some keys of an Ordered table. Unlike a checkout, it needs
 // no bookkeeping for each row, and it is filled column by column, straight from the blocks.
 //
-// It is valid until the table is read or written again. Its row numbers are unrelated to those of the table.
+// It is valid until the table is read or written again. It numbers its rows independently of the table.
 type Matches struct {
 	// Cols is indexed by row, and has the same schema as Ordered.Cols. Its strings alias the blocks.
 	Cols []Column
