@@ -42,6 +42,7 @@ type Ordered struct {
 	// checkedOut counts the rows that cursors have checked out during the current step, or since the last
 	// Shed. A wide row counts as several.
 	checkedOut int64
+	planned    int64 // the budget of the last call of Steps, until the event ends
 	// writes increases with each write to another row than the last; see Cursor.isCurrent.
 	writes      uint64
 	lastWritten uint32
@@ -333,7 +334,7 @@ func (o *Ordered) EndStep() {
 	o.forgetWindows()
 	o.matches.reset()
 	o.runs.recent, o.runs.last, o.runs.largest = 0, 0, 0
-	o.checkedOut = 0
+	o.checkedOut, o.planned = 0, 0
 	switch {
 	case len(o.loose) == 0:
 		// Nothing has happened.

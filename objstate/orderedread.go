@@ -298,8 +298,9 @@ const stepKeys = 1 << 12
 // The size of a step adapts to the rows that the previous one has fetched, as in Store.Admit.
 func (o *Ordered) Steps(slots []uint32, at func(i int) []byte) iter.Seq2[int, int] {
 	return func(yield func(from, to int) bool) {
-		r, budget := o.runs, o.k.s.RowBudget()
+		r, budget := o.runs, o.fetchBudget()
 		r.begin()
+		o.planned = budget
 		step := budget / rowsPerBlock
 		for from := 0; from < len(slots); {
 			if r.resident {
@@ -334,7 +335,12 @@ func (o *Ordered) HasManyRows() bool { return o.checkedOut > o.stepBudget() }
 
 // hasFetchedTooMuch ignores the largest fetch. Otherwise a range that exceeds the budget would be
 // fetched for each of its rows, and one more range within a step would drop the ranges of all keys.
-func (o *Ordered) hasFetchedTooMuch() bool { return o.runs.recent-o.runs.largest > o.k.s.RowBudget() }
+func (o *Ordered) hasFetchedTooMuch() bool { return o.runs.recent-o.runs.largest > o.fetchBudget() }
+
+// fetchBudget returns how many fetched rows the current event may keep. The row budget shrinks when another
+// lane opens a store. If that applied to a step that has been fetched already, the step would lose its ranges,
+// and each of its keys would take a request.
+func (o *Ordered) fetchBudget() int64 { return max(o.planned, o.k.s.RowBudget()) }
 
 // Loaded returns the number of rows that the table has ever fetched on demand.
 func (o *Ordered) Loaded() int64 { return o.runs.fetchedRows }
