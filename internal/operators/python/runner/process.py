@@ -73,7 +73,8 @@ class Key:
     def timer(self, at):
         if at is not None and not isinstance(at, datetime):
             raise TypeError(f"key.timer must be a datetime or None, not {type(at).__name__}")
-        if at is not None and at.tzinfo is None and self._runner.epoch.tzinfo is not None:
+        is_naive = at is not None and at.tzinfo is None and at != datetime.max  # which is "never" in any zone
+        if is_naive and self._runner.epoch.tzinfo is not None:
             raise TypeError("key.timer needs a datetime with a time zone, because key.now has one: add a timedelta "
                             "to key.now")
         self._timer = None if at is None else (at - (EPOCH if at.tzinfo else NAIVE_EPOCH)) // MICROSECOND
