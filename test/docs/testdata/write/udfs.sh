@@ -21,6 +21,13 @@ in_python() {
 	END
 }
 
+awaited() {
+	expect query "$(take)" <<-'END'
+		rate
+		1.25
+	END
+}
+
 handler() {
 	take >fraud.py
 	take >score.sql
