@@ -8530,6 +8530,7 @@ type InputProgress struct {
 	Input         uint32                 `protobuf:"varint,2,opt,name=input,proto3" json:"input,omitempty"`
 	Summaries     []*TimeSummary         `protobuf:"bytes,3,rep,name=summaries,proto3" json:"summaries,omitempty"` // one for each source that feeds the input, or one for a keyed stage
 	Partial       bool                   `protobuf:"varint,4,opt,name=partial,proto3" json:"partial,omitempty"`    // the barrier falls inside a transaction of a table that a stream looks up
+	Behind        bool                   `protobuf:"varint,5,opt,name=behind,proto3" json:"behind,omitempty"`      // some rows that were waiting at the start follow the barrier
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -8588,6 +8589,13 @@ func (x *InputProgress) GetSummaries() []*TimeSummary {
 func (x *InputProgress) GetPartial() bool {
 	if x != nil {
 		return x.Partial
+	}
+	return false
+}
+
+func (x *InputProgress) GetBehind() bool {
+	if x != nil {
+		return x.Behind
 	}
 	return false
 }
@@ -11062,12 +11070,13 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\x06offset\x18\x02 \x01(\x03R\x06offset\x12\x16\n" +
 	"\x06length\x18\x03 \x01(\x03R\x06length\x12\x10\n" +
 	"\x03crc\x18\x04 \x01(\rR\x03crc\x12\x16\n" +
-	"\x06inline\x18\x05 \x01(\fR\x06inline\"\x95\x01\n" +
+	"\x06inline\x18\x05 \x01(\fR\x06inline\"\xad\x01\n" +
 	"\rInputProgress\x12\x14\n" +
 	"\x05stage\x18\x01 \x01(\rR\x05stage\x12\x14\n" +
 	"\x05input\x18\x02 \x01(\rR\x05input\x12>\n" +
 	"\tsummaries\x18\x03 \x03(\v2 .sabot.checkpoint.v1.TimeSummaryR\tsummaries\x12\x18\n" +
-	"\apartial\x18\x04 \x01(\bR\apartial\"\x8b\x01\n" +
+	"\apartial\x18\x04 \x01(\bR\apartial\x12\x16\n" +
+	"\x06behind\x18\x05 \x01(\bR\x06behind\"\x8b\x01\n" +
 	"\vTimeSummary\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\x04R\aversion\x12\x12\n" +
 	"\x04live\x18\x02 \x01(\bR\x04live\x12\x12\n" +

@@ -48,6 +48,13 @@ type SnapshotTicker interface {
 	StopsForSnapshots()
 }
 
+// InputTicker is a Ticker whose timers a row may cancel. After a start, the lane does not call Tick until the
+// operator has got the input that was waiting, because such a row may have arrived in time.
+type InputTicker interface {
+	Ticker
+	WaitsForInput()
+}
+
 // Flusher is implemented by operators that hold changes back, so that rows which change several times
 // between two checkpoints are emitted once.
 type Flusher interface {

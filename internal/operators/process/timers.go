@@ -102,6 +102,9 @@ func (p *process) NextTick() (base.Time, bool) {
 	return at + 1, ok
 }
 
+// WaitsForInput implements InputTicker.
+func (*process) WaitsForInput() {}
+
 // Tick implements Ticker. It fires the processing-time timers that are due.
 func (p *process) Tick(now base.Time, out operator.Collector) error {
 	p.readClock()

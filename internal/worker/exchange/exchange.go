@@ -90,6 +90,8 @@ type Producer struct {
 	Block func(wait func() error) error
 	// Summary returns the lane's splits of a source, as of the current barrier. Only stage 0 needs it.
 	Summary func(source string) timers.Source
+	// IsBehind returns Message.Behind for the current barrier, given the sources of the input. It may be nil.
+	IsBehind func(sources []string) bool
 }
 
 // Queues hold this many messages. Between groups they are deeper, so that a lane can keep working

@@ -23,6 +23,8 @@ type Message struct {
 	Barrier   Snapshot     // if not 0, the snapshot that ends here; Batch is then nil
 	// Partial marks a barrier inside a transaction of a table that a stream looks up.
 	Partial bool
+	// Behind marks a barrier that precedes some of the input which was waiting when the lanes started.
+	Behind bool
 	// Progress replaces watermarks between groups. It accompanies a barrier, and has one summary for
 	// each source of the input.
 	Progress []timers.Source
@@ -45,6 +47,7 @@ type Event struct {
 	Advanced  bool
 	Barrier   Snapshot // if not 0, the barriers of all producers have arrived
 	Partial   bool     // any of these barriers is partial
+	Behind    bool     // any of these barriers is behind
 	Truncate  *Truncation
 }
 
@@ -64,6 +67,7 @@ type Inbox struct {
 
 	progress [][]timers.Source // by input: merged from the barriers that have arrived
 	partial  bool              // any of these barriers is partial
+	behind   bool              // any of these barriers is behind
 	aligned  []Event           // the watermarks of an aligned barrier, and then the barrier
 }
 
@@ -240,6 +244,7 @@ func (in *Inbox) event(q *queue, m Message) (Event, bool) {
 	if m.Barrier != 0 {
 		q.aligning = true
 		in.partial = in.partial || m.Partial
+		in.behind = in.behind || m.Behind
 		in.progress[q.input] = merge(in.progress[q.input], m.Progress)
 		if in.blocked++; in.blocked == len(in.queues) {
 			in.unblock(m.Barrier)
@@ -275,8 +280,8 @@ func (in *Inbox) unblock(n Snapshot) {
 		}
 		in.aligned = append(in.aligned, Event{Input: input, Watermark: watermark, Advanced: true})
 	}
-	in.aligned = append(in.aligned, Event{Barrier: n, Partial: in.partial})
-	in.partial = false
+	in.aligned = append(in.aligned, Event{Barrier: n, Partial: in.partial, Behind: in.behind})
+	in.partial, in.behind = false, false
 	clear(in.progress)
 	in.blocked = 0
 	for i := range in.queues {

@@ -50,6 +50,7 @@ type outbox struct {
 	// The barrier that some senders have passed, with their progress and their later rows.
 	passed   map[*Sender]bool
 	progress map[edge][]timers.Source
+	behind   map[edge]bool
 	partial  bool
 	ahead    openObject
 }
@@ -88,6 +89,7 @@ func newOutbox(x *Exchange, stage uint32, readers []uint32) *outbox {
 		sentAt:   map[string]time.Time{},
 		passed:   map[*Sender]bool{},
 		progress: map[edge][]timers.Source{},
+		behind:   map[edge]bool{},
 	}
 }
 
@@ -153,6 +155,7 @@ func (o *outbox) barrier(s *Sender, m Message) {
 	defer o.pool.mu.Unlock()
 	o.passed[s] = true
 	o.progress[s.to] = merge(o.progress[s.to], m.Progress)
+	o.behind[s.to] = o.behind[s.to] || m.Behind
 	o.partial = o.partial || m.Partial
 	if len(o.passed) < o.senders {
 		return
@@ -160,7 +163,7 @@ func (o *outbox) barrier(s *Sender, m Message) {
 	notice := &pb.Notice{Barrier: uint64(m.Barrier)}
 	for to, sources := range o.progress {
 		input := encodeProgress(to, sources)
-		input.Partial = o.partial
+		input.Partial, input.Behind = o.partial, o.behind[to]
 		notice.Progress = append(notice.Progress, input)
 	}
 	o.seal(notice, maxInline, &o.open.eager, &o.open.other)
@@ -175,6 +178,7 @@ func (o *outbox) barrier(s *Sender, m Message) {
 	o.partial = false
 	clear(o.passed)
 	clear(o.progress)
+	clear(o.behind)
 	o.pool.wake()
 }
 

@@ -228,7 +228,7 @@ func (r *reader) deliver(ctx context.Context) error {
 			}
 			for _, progress := range next.notice.Progress {
 				m := Message{Barrier: Snapshot(next.notice.Barrier), Progress: decodeProgress(progress)}
-				m.Partial = progress.Partial
+				m.Partial, m.Behind = progress.Partial, progress.Behind
 				if s := receivers[edge{int(progress.Stage), int(progress.Input)}]; s != nil {
 					if err := s.broadcast(m); err != nil {
 						return err

@@ -321,6 +321,7 @@ func (s *Sender) Barrier(n Snapshot, partial bool) error {
 	}
 	s.rows = 0
 	m := Message{Barrier: n, Partial: partial}
+	m.Behind = s.local.IsBehind != nil && s.local.IsBehind(s.in.Feed.Sources)
 	if s.router != nil {
 		m.Progress = s.progress()
 	}

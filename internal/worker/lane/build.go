@@ -355,7 +355,7 @@ func (b *builder) lane(ctx context.Context, st *planner.Stage, i int) error {
 			request:      b.openRequest(),
 			readerState:  b.readerState(),
 		}
-		l.summary = l.summaryAtBarrier
+		l.summary, l.isBehind = l.summaryAtBarrier, l.hasWaitingInput
 		l.edges = map[int][]edge{}
 		b.set.sources = append(b.set.sources, l)
 		if err := b.connect(st, &l.lane); err != nil {
@@ -385,6 +385,7 @@ func (b *builder) lane(ctx context.Context, st *planner.Stage, i int) error {
 		backpressure: &b.set.backpressure,
 		wake:         make(chan struct{}, 1),
 	}
+	l.isBehind = l.lacksInput
 	b.set.keyed = append(b.set.keyed, l)
 	l.ranges = s.ranges[i]
 	// Restore the watermarks before wire opens the operators. An operator that started from an

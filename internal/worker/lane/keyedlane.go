@@ -25,7 +25,9 @@ type keyedLane struct {
 	snapshots    *snapshotter
 	backpressure *backpressure
 	wake         chan struct{} // signaled after a commit and before a barrier
-	ticked       atomic.Bool   // the timers that were due at startup have fired
+	ticked       atomic.Bool   // the timers that were due at startup have fired, or have set holdsTimers
+	holdsTimers  atomic.Bool   // a due timer waits for a barrier that follows the waiting input
+	hasInput     bool          // such a barrier has arrived; see operator.InputTicker
 	behind       atomic.Bool   // backfilling, for other goroutines
 	catchUp      catchUp       // of the backfills
 	flushedAt    time.Time     // see flushUrgent
@@ -138,6 +140,7 @@ func (l *keyedLane) take(ev exchange.Event) error {
 	if ev.Barrier != 0 {
 		l.rowsAhead = 0
 		l.hasFullStep.Store(false)
+		l.hasInput = l.hasInput || (!ev.Behind && !l.backfilling())
 		if err := l.activateForImports(); err != nil {
 			return err
 		}
@@ -198,6 +201,9 @@ func (l *keyedLane) take(ev exchange.Event) error {
 	}
 	return nil
 }
+
+// lacksInput implements lane.isBehind. Barriers are aligned, so all inputs count.
+func (l *keyedLane) lacksInput([]string) bool { return !l.hasInput }
 
 // actsOnlyOnInput reports whether a lane without input has nothing to do at a barrier. Timers and
 // backfills produce rows by themselves, and deferred rows and watermarks wait for a later barrier.
@@ -336,16 +342,22 @@ func (n *node) now(snapshots *snapshotter, passed exchange.Snapshot) (now time.T
 
 // tick runs the operators whose processing-time timers are due.
 func (l *keyedLane) tick() error {
+	holdsTimers := false
 	for _, n := range l.tickers {
 		instant, _ := n.now(l.snapshots, l.passed)
-		now := base.TimeOf(instant)
-		if at, ok := n.ticker.NextTick(); ok && at <= now {
-			if err := n.tick(now); err != nil {
-				return err
-			}
+		if n.awaitsInput {
+			holdsTimers = holdsTimers || n.isDue(base.TimeOf(instant))
+			continue
+		}
+		fired, err := n.tickIfDue(base.TimeOf(instant))
+		if err != nil {
+			return err
+		}
+		if fired {
 			l.dirty.Store(true)
 		}
 	}
+	l.holdsTimers.Store(holdsTimers)
 	if !l.ticked.Swap(true) {
 		l.progress.notify()
 	}
@@ -356,7 +368,7 @@ func (l *keyedLane) tick() error {
 // for it. If the timer is due but only a snapshot can advance the time, it asks for one.
 func (l *keyedLane) scheduleTick(n *node) (time.Duration, bool) {
 	at, ok := n.ticker.NextTick()
-	if !ok {
+	if !ok || (n.awaitsInput && l.holdsTimers.Load()) { // in the second case, the barrier ends the wait
 		return 0, false
 	}
 	if now, stopped := n.now(l.snapshots, l.passed); !stopped {

@@ -51,6 +51,8 @@ type lane struct {
 	summary    func(source string) timers.Source // source lanes only; see exchange.Producer
 	watermarks []base.Time                       // keyed stages only, by input; watermark is their minimum
 
+	isBehind func(sources []string) bool // as in exchange.Producer
+
 	passed    exchange.Snapshot // the last barrier
 	spiller   spiller
 	spilled   spilled
@@ -75,6 +77,12 @@ func (l *lane) freeze(n exchange.Snapshot, partial bool) (*part, error) {
 		}
 		if err := n.emitStep(); err != nil {
 			return nil, err
+		}
+		// A short run may end with this barrier, and only now has the node got the rows that others held back.
+		if n.awaitsInput && !l.isBehind(nil) {
+			if err := n.releaseTimers(); err != nil {
+				return nil, err
+			}
 		}
 		if f, ok := n.op.(operator.Flusher); ok {
 			if err := n.flush(f); err != nil {

@@ -41,6 +41,8 @@ type node struct {
 	delay     base.Time    // see operator.RowType.Delay
 	time      atomic.Int64 // see call
 
+	awaitsInput bool // the timers of an operator.InputTicker are held back
+
 	state    nodeState      // nil: the operator has none
 	imported *importedTable // nil unless the operator reads the table of another stage
 
@@ -102,7 +104,19 @@ func retractions(b *batch.Batch) (n int64) {
 	return n
 }
 
+// releaseTimers fires the timers that have waited for the input, and lets later ones fire on time.
+func (n *node) releaseTimers() error {
+	n.awaitsInput = false
+	_, err := n.tickIfDue(base.TimeOf(n.scope.meter.clock.Now()))
+	return err
+}
+
 func (n *node) advance(w base.Time) error {
+	if w == base.EndOfTime && n.awaitsInput { // the operator is about to drop its timers
+		if err := n.releaseTimers(); err != nil {
+			return err
+		}
+	}
 	if w > n.watermark { // the operator was opened with its committed watermark
 		n.watermark = w
 		leave := n.scope.enter(n.call(nil))
@@ -134,11 +148,21 @@ func advanceAll(to []target, w base.Time) error {
 	return nil
 }
 
-func (n *node) tick(now base.Time) error {
+// isDue reports whether a processing-time timer has come due.
+func (n *node) isDue(now base.Time) bool {
+	at, ok := n.ticker.NextTick()
+	return ok && at <= now
+}
+
+// tickIfDue fires the processing-time timers that are due, and reports whether there were any.
+func (n *node) tickIfDue(now base.Time) (bool, error) {
+	if !n.isDue(now) {
+		return false, nil
+	}
 	leave := n.scope.enter(n.call(nil))
 	err := n.ticker.Tick(now, n)
 	leave()
-	return InOperator(n.name, err)
+	return true, InOperator(n.name, err)
 }
 
 func (n *node) flush(f operator.Flusher) error {

@@ -71,7 +71,7 @@ func (s *Set) BeginRound(round *pb.Round) {
 }
 
 // CaughtUp returns the latest round that all lanes have reached. A short run may end on it, so
-// there is none until overdue processing-time timers have fired.
+// there is none until overdue processing-time timers have fired, or have asked for a checkpoint.
 func (s *Set) CaughtUp() Reached {
 	all := Reached{Round: math.MaxUint64, Discoveries: math.MaxUint64}
 	for _, l := range s.keyed {
@@ -167,6 +167,7 @@ func (l *sourceLane) noteRead(splits []*activeSplit, hasRecords bool) {
 		case s.ended || s.truncating != nil:
 			// The end of a split is recorded where it is found, and a truncation has steps left.
 		case p.reader == nil:
+			s.hasUnknownEnd = !s.split.Bounded
 			if s.drained {
 				l.reach(s)
 			}
@@ -252,4 +253,31 @@ func (l *sourceLane) noteCaughtUp() {
 func (l *sourceLane) hasCaughtUp() bool {
 	last := l.rounds.reached.Load()
 	return last != nil && last.Discoveries == l.found && !last.Building
+}
+
+// maxBlindWait is how long timers wait for a reader that has no connectors.EndProber, and is never empty.
+const maxBlindWait = time.Minute
+
+// hasWaitingInput implements lane.isBehind. Once a source has caught up, its later splits do not count.
+func (l *sourceLane) hasWaitingInput(sources []string) bool {
+	if l.replaying() {
+		return true
+	}
+	now := base.TimeOf(l.clock.Now())
+	for _, in := range l.inputs {
+		if in.hasCaughtUp || !slices.Contains(sources, in.name) {
+			continue
+		}
+		if in.truncated {
+			return true
+		}
+		for _, s := range l.splits {
+			isAbandoned := s.hasUnknownEnd && now.UTC().Sub(s.openedAt.UTC()) > maxBlindWait
+			if s.in == in && s.isBehind() && !isAbandoned {
+				return true
+			}
+		}
+		in.hasCaughtUp = true
+	}
+	return false
 }

@@ -234,6 +234,7 @@ func (s *Set) NotifyOnWork(on bool) { s.progress.awaited.Store(on) }
 // Dirty reports whether a snapshot would commit anything besides rows.
 func (s *Set) Dirty() bool {
 	return slices.ContainsFunc(s.lanes, func(l *lane) bool { return l.dirty.Load() }) ||
+		slices.ContainsFunc(s.keyed, func(l *keyedLane) bool { return l.holdsTimers.Load() }) ||
 		slices.ContainsFunc(s.sources, func(l *sourceLane) bool { return l.rounds.hasMoved.Load() })
 }
 

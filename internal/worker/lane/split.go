@@ -36,6 +36,7 @@ type sourceInput struct {
 	hidden       bool   // readers see none of its results before it has caught up
 	component    int    // see componentsOf
 	isSkipped    bool   // the open round does not wait for it
+	hasCaughtUp  bool   // at some barrier; see hasWaitingInput
 	lastRead     uint64 // the latest activeSplit.lastRead of its splits
 	catchUp      catchUp
 	downstream   func() []*plan.Node // the source and the nodes that it feeds; nil for a mirrored table
@@ -151,6 +152,8 @@ type activeSplit struct {
 	// skipsRounds means that a round has ended during its snapshot, before its reader has answered. Its
 	// results stay held until then.
 	skipsRounds bool
+
+	hasUnknownEnd bool // it is unbounded, and its reader is no connectors.EndProber
 
 	waits    bool                // blocked until its predecessors end
 	settled  bool                // it has ended, and its successors are known

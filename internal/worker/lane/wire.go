@@ -202,6 +202,7 @@ func (b *builder) target(ctx context.Context, n *planner.Node, l *lane, to map[i
 	}
 	node.op, node.delay = op, n.Out.Delay
 	node.ticker, _ = op.(operator.Ticker)
+	_, node.awaitsInput = op.(operator.InputTicker)
 	node.expiry = operator.NewKeyExpiry(&n.Node, op, operator.Lane{Store: state.Store, Now: now})
 	if node.expiry != nil && node.expiry.Ticks() {
 		node.ticker = node.expiry
@@ -268,7 +269,8 @@ func (b *builder) shuffle(n *planner.Node, l *lane) (target, error) {
 		if i < 0 {
 			continue
 		}
-		producer := exchange.Producer{Lane: l.index, Yield: l.copyState, Block: l.meter.blocked, Summary: l.summary}
+		producer := exchange.Producer{Lane: l.index, Yield: l.copyState, Block: l.meter.blocked, Summary: l.summary,
+			IsBehind: l.isBehind}
 		sender, err := b.set.exchange.NewSender(st.ID, i, producer)
 		if err != nil {
 			return nil, err

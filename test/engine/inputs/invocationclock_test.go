@@ -2,6 +2,8 @@ package inputs
 
 import (
 	"context"
+	"maps"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -76,4 +78,51 @@ func TestClockBetweenInvocations(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A row that has arrived while the job was stopped cancels a timer that has come due meanwhile, although the job takes
+// several checkpoints to reach that row.
+func TestTimersWaitForTheInputAtTheStart(t *testing.T) {
+	const order, payment, other = 1, 2, 3
+	type unpaid struct{ Meter string }
+	remind := func(p *sabot.Proc[string, runtest.Measure, unpaid]) {
+		due := sabot.NewValue[time.Time](p, "due")
+		wake := p.Timer("wake", sabot.ByProcessingTime, func(time.Time) error {
+			p.Emit(unpaid{p.Key()})
+			return nil
+		})
+		p.OnRow(func(m runtest.Measure) error {
+			if at, _ := due.Get(); m.Value == payment {
+				wake.Cancel(at)
+			} else if m.Value == order {
+				due.Put(m.At.Add(20 * time.Minute))
+				wake.Set(m.At.Add(20 * time.Minute))
+			}
+			return nil
+		})
+	}
+	synctest.Test(t, func(t *testing.T) {
+		outputs, bucket := map[connectors.OutputID][]unpaid{}, mem.New()
+		input := days{{{At: time.Now(), Meter: "a", Value: order}, {At: time.Now(), Meter: "b", Value: order}}}
+		runUntilIdle := func() {
+			job := sabot.NewJob("clock")
+			sabot.Process(job.Source("days", input).KeyBy("meter"), "remind", remind).
+				Sink("out", callback.Committed(func(_ context.Context, id connectors.OutputID, rows []unpaid) error {
+					outputs[id] = rows
+					return nil
+				}))
+			o := run.Options{Store: bucket, UntilIdle: true, Lanes: 3, Rate: 10, Checkpoint: time.Second}
+			if _, err := run.Run(t.Context(), job, o); err != nil {
+				t.Fatal(err)
+			}
+		}
+		runUntilIdle()
+		backlog := slices.Repeat([]runtest.Measure{{At: time.Now(), Meter: "c", Value: other}}, 50)
+		input = append(input, append(backlog, runtest.Measure{At: time.Now(), Meter: "a", Value: payment}))
+		time.Sleep(time.Hour)
+		runUntilIdle()
+		if got := slices.Concat(slices.Collect(maps.Values(outputs))...); !slices.Equal(got, []unpaid{{"b"}}) {
+			t.Errorf("the unpaid orders are %v, want only b", got)
+		}
+	})
 }
