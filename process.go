@@ -49,7 +49,7 @@ type ProcessOption func(*plan.ProcessSpec)
 // passes. Without it, a function that compares a row with earlier rows depends on arrival order.
 //
 // An event-time timer fires after the rows with the same time and before later rows. Rows with
-// equal times are sorted by their columns. Rows behind the watermark are late; see [Stream.Late].
+// equal times keep their order in the input. Rows behind the watermark are late; see [Stream.Late].
 func InTimeOrder() ProcessOption { return func(s *plan.ProcessSpec) { s.InTimeOrder = true } }
 
 // Process applies a stateful function to a keyed stream, like Flink's keyed process function. setup

@@ -156,10 +156,8 @@ func (Kind) Open(n *operator.Node, lane operator.Lane) (operator.Operator, error
 	}
 	if n.Spec.Process.InTimeOrder {
 		var fields []arrow.Field
-		cfg.TiesEqual = true
+		cfg.Positioned = n.Positioned
 		for _, c := range n.Spec.Process.Waiting {
-			cfg.TiesEqual = cfg.TiesEqual &&
-				(slices.Contains(n.In[0].Key, c.Name) || slices.Contains(n.In[0].Time, c.Name))
 			fields = append(fields, cfg.In.Field(cfg.In.FieldIndices(c.Name)[0]))
 		}
 		cfg.Buffered = arrow.NewSchema(fields, nil)
@@ -189,6 +187,17 @@ func (Kind) View(n *plan.Node, t *pb.Table) (*operator.View, error) {
 		}
 	}
 	return nil, operator.UnknownTable(n, t)
+}
+
+// Positions implements operator.Positional. If the function reads only the key and the event time, rows that tie
+// are identical.
+func (Kind) Positions(n *operator.Node) (uses, forwards bool) {
+	for _, c := range n.Spec.Process.Waiting {
+		if !slices.Contains(n.In[0].Key, c.Name) && !slices.Contains(n.In[0].Time, c.Name) {
+			return true, false
+		}
+	}
+	return false, false
 }
 
 // UsesEventTime implements operator.TimeDependent.

@@ -27,9 +27,9 @@ type Config struct {
 	Buffered *arrow.Schema
 	// Closed is described at operator.Lane.
 	Closed *base.Time
-	// TiesEqual reports that the buffered columns are only the key and the event time. Rows that
-	// tie on both are then identical, and need no tie-breaking.
-	TiesEqual bool
+	// Positioned is set if the rows have batch.Rows.Positions, which break ties in event time. Rows
+	// with equal positions, or without any, keep the order in which they have arrived.
+	Positioned bool
 }
 
 // process runs a process function. Value handles are columns of the keys' table, Map handles are
@@ -182,7 +182,7 @@ func (p *process) Batch(_ int, b *batch.Batch, out operator.Collector) error {
 // call calls the handler for the given rows of b, in their order; nil stands for all rows.
 func (p *process) call(b *batch.Batch, rows []int32, out operator.Collector) error {
 	p.slots = p.keys.Slots(b.Hashes, b.Keys, rows, p.slots)
-	if p.order != nil && (!p.cfg.TiesEqual || (p.handler != nil && p.handler.ByKey())) {
+	if p.order != nil && (p.cfg.Positioned || (p.handler != nil && p.handler.ByKey())) {
 		p.order.sorter.breakTies(b, p.slots)
 	}
 	if p.batched != nil {

@@ -1,35 +1,20 @@
 package process
 
 import (
-	"bytes"
 	"cmp"
 	"math"
 	"math/bits"
 	"slices"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
-	"github.com/sabot-stream/sabot/internal/operators/rowstore"
-	"github.com/sabot-stream/sabot/internal/rows/rowkey"
 )
 
-// rowSorter sorts rows by event time. Ties within a key are broken by row content, so that the
-// order is deterministic.
+// rowSorter sorts rows by event time, and the ties of a key by position. Both sorts are stable.
 type rowSorter struct {
-	content *rowstore.Codec
-	rows    []int32
-	words   []uint64
-	seen    []uint32 // by slot: the sequence number of the key's last row
-	next    uint32   // the next sequence number
-	tied    []int32  // concatenated groups of rows with equal time and key
-	ends    []int    // by group: its end offset in tied
-	starts  []int    // by group: its start offset in rows
-	encoded rowkey.Column
-	group   []encodedRow
-}
-
-type encodedRow struct {
-	row int32
-	key []byte
+	rows  []int32
+	words []uint64
+	seen  []uint32 // by slot: the sequence number of the key's last row
+	next  uint32   // the next sequence number
 }
 
 // sort orders rows by event time, given their span x. The result is valid until the next call.
@@ -41,7 +26,7 @@ func (s *rowSorter) sort(times []int64, rows []int32, x timeSpan) []int32 {
 	// The time offset and row index usually pack into one word, which sorts several times faster.
 	width, first := bits.Len(uint(len(times))), uint64(x.first)
 	if uint64(x.last)-first >= 1<<(64-width) {
-		slices.SortFunc(s.rows, func(i, j int32) int { return cmp.Compare(times[i], times[j]) })
+		slices.SortStableFunc(s.rows, func(i, j int32) int { return cmp.Compare(times[i], times[j]) })
 		return s.rows
 	}
 	s.words = slices.Grow(s.words[:0], len(s.rows))
@@ -56,9 +41,8 @@ func (s *rowSorter) sort(times []int64, rows []int32, x timeSpan) []int32 {
 }
 
 // breakTies reorders the result of sort in place. If a key occurs twice in a run of equal times,
-// the run is sorted by key and content. Slots is permuted along with the rows.
+// the run is sorted by key and position. Slots is permuted along with the rows.
 func (s *rowSorter) breakTies(b *batch.Batch, slots []uint32) {
-	s.tied, s.ends, s.starts = s.tied[:0], s.ends[:0], s.starts[:0]
 	if math.MaxUint32-s.next <= uint32(len(slots)) {
 		clear(s.seen)
 		s.next = 0
@@ -75,12 +59,9 @@ func (s *rowSorter) breakTies(b *batch.Batch, slots []uint32) {
 			end++
 		}
 		if end > start+1 && s.hasDuplicates(slots[start:end]) {
-			s.byKey(slots, start, end)
+			s.byKey(b.Positions, slots, start, end)
 		}
 		start = end
-	}
-	if len(s.tied) > 0 {
-		s.byContent(b)
 	}
 }
 
@@ -96,8 +77,8 @@ func (s *rowSorter) hasDuplicates(slots []uint32) bool {
 	return some
 }
 
-// byKey sorts rows[start:end] by key, and records each group of tied rows.
-func (s *rowSorter) byKey(slots []uint32, start, end int) {
+// byKey sorts rows[start:end] by key, and then by their positions, which may be nil.
+func (s *rowSorter) byKey(positions []int64, slots []uint32, start, end int) {
 	s.words = s.words[:0]
 	for k := start; k < end; k++ {
 		s.words = append(s.words, uint64(slots[k])<<32|uint64(s.rows[k]))
@@ -106,32 +87,16 @@ func (s *rowSorter) byKey(slots []uint32, start, end int) {
 	for k, w := range s.words {
 		slots[start+k], s.rows[start+k] = uint32(w>>32), int32(uint32(w))
 	}
+	if positions == nil {
+		return
+	}
+	byPosition := func(i, j int32) int { return cmp.Compare(positions[i], positions[j]) }
 	for from := start; from < end; {
 		to := from + 1
 		for to < end && slots[to] == slots[from] {
 			to++
 		}
-		if to > from+1 {
-			s.tied = append(s.tied, s.rows[from:to]...)
-			s.ends, s.starts = append(s.ends, len(s.tied)), append(s.starts, from)
-		}
-		from = to
-	}
-}
-
-// byContent sorts the tied rows of each group.
-func (s *rowSorter) byContent(b *batch.Batch) {
-	s.content.Encode(b.Cols, s.tied, &s.encoded)
-	from := 0
-	for g, to := range s.ends {
-		s.group = s.group[:0]
-		for k := from; k < to; k++ {
-			s.group = append(s.group, encodedRow{s.tied[k], s.encoded.At(k)})
-		}
-		slices.SortFunc(s.group, func(x, y encodedRow) int { return bytes.Compare(x.key, y.key) })
-		for k, x := range s.group {
-			s.rows[s.starts[g]+k] = x.row
-		}
+		slices.SortStableFunc(s.rows[from:to], byPosition)
 		from = to
 	}
 }

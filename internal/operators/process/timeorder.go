@@ -1,6 +1,7 @@
 package process
 
 import (
+	"math"
 	"slices"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -54,8 +55,7 @@ func newTimeOrder(p *process, in, schema *arrow.Schema, closed *base.Time) (*tim
 	if o.waiting, err = newWaitingRows(p.keys, p.cfg.Name, schema.Fields()); err != nil {
 		return nil, err
 	}
-	o.due = newRowBuilder(o.waiting, schema)
-	o.sorter.content = o.waiting.content
+	o.due = newRowBuilder(o.waiting, schema, p.cfg.Positioned)
 	return o, nil
 }
 
@@ -79,7 +79,13 @@ func (o *timeOrder) add(b *batch.Batch, out operator.Collector) error {
 		return nil
 	}
 	o.latest = max(o.latest, x.last)
-	o.buffer(recentRows{batch.Select(o.project(b), rows), x})
+	b = batch.Select(o.project(b), rows)
+	if !o.p.cfg.Positioned { // they may have been assigned for another operator
+		b.Positions = nil
+	} else if b.Positions == nil { // a replayed dead letter follows the rows that have been read
+		b.Positions = slices.Repeat([]int64{math.MaxInt64}, b.N)
+	}
+	o.buffer(recentRows{b, x})
 	if o.count > recentRowsLimit || o.bytes > recentBytesLimit {
 		o.store()
 	}
@@ -176,12 +182,15 @@ func (o *timeOrder) advance(watermark base.Time, out operator.Collector) error {
 
 // drain calls the function for all buffered rows before until.
 func (o *timeOrder) drain(until base.Time, out operator.Collector) error {
+	stored, err := o.due.take()
+	if err != nil {
+		return err
+	}
 	parts := o.takeRecent(until)
-	if b := o.due.take(); b != nil {
-		parts = append(parts, o.selectAll(b))
+	if stored != nil { // these rows have arrived first
+		parts = slices.Insert(parts, 0, o.selectAll(stored))
 	}
 	if len(parts) > 1 {
-		var err error
 		if parts, err = o.merge(parts); err != nil {
 			return err
 		}

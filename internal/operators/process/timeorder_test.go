@@ -1,6 +1,7 @@
 package process
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"math/rand/v2"
@@ -145,6 +146,49 @@ func TestTimeOrder(t *testing.T) {
 	}
 }
 
+// Rows with equal times come in the order of their positions, and then in the order of their arrival, whether they
+// have waited in memory or in state.
+func TestTimeOrderOfTies(t *testing.T) {
+	for seed := range optest.Seeds(40) {
+		r := rand.New(rand.NewPCG(seed, 4))
+		o := newOrderedRun(t, optest.NewFeed(t, orderedIn, 0), processFuncOf(logCalls(seed%4 < 2)))
+		o.positioned = seed%2 == 0
+		if r.IntN(2) == 0 {
+			o.disk.Bound(1 + r.Int64N(4<<10))
+		}
+		o.Open()
+		var all []optest.Row // the last column has the position
+		for range 20 {
+			var rows []optest.Row
+			for range 1 + r.IntN(9) {
+				paid := decimal128.FromI64(r.Int64N(3))
+				rows = append(rows, optest.Row{Time: r.Int64N(2), Vals: []any{"k", paid, nil, r.Int64N(3)}})
+			}
+			o.Add(rows)
+			all = append(all, rows...)
+			if r.IntN(3) == 0 {
+				o.commit()
+				o.Open()
+			}
+		}
+		o.watermark(base.EndOfTime)
+		if o.positioned {
+			slices.SortStableFunc(all, func(a, b optest.Row) int { return cmp.Compare(a.Vals[3].(int64), b.Vals[3].(int64)) })
+		}
+		slices.SortStableFunc(all, func(a, b optest.Row) int { return cmp.Compare(a.Time, b.Time) })
+		var got, want []string
+		for _, row := range all {
+			want = append(want, fmt.Sprintf("%d true 0.%02d null", row.Time, row.Vals[1].(decimal128.Num).LowBits()))
+		}
+		for _, line := range o.byKey() {
+			if _, row, isRow := strings.Cut(line, " row "); isRow {
+				got = append(got, row)
+			}
+		}
+		optest.Same(t, fmt.Sprint("seed ", seed), got, want)
+	}
+}
+
 // Rows that come after the watermark has passed them, or after the end of earlier input, are late. They
 // keep all columns.
 func TestTimeOrderLate(t *testing.T) {
@@ -178,6 +222,8 @@ type orderedRun struct {
 	out    *optest.Recorder
 	wm     base.Time
 	closed *base.Time
+
+	positioned bool // the last column of a row is its position
 }
 
 func newOrderedRun(t testing.TB, f *optest.Feed, fn udf.ProcessFunc) *orderedRun {
@@ -203,6 +249,8 @@ func (o *orderedRun) Open() {
 		KeyFields: o.feed.KeyFields(),
 		Buffered:  arrow.NewSchema(o.feed.Schema.Fields()[:3], nil),
 		Closed:    o.closed,
+
+		Positioned: o.positioned,
 	}, o.fn, o.disk.Resume())
 	if err != nil {
 		o.t.Fatal(err)
@@ -212,7 +260,11 @@ func (o *orderedRun) Open() {
 
 func (o *orderedRun) Add(rows []optest.Row) {
 	o.t.Helper()
-	if err := o.op.Batch(0, o.feed.Batch(rows, nil), o.out); err != nil {
+	b := o.feed.Batch(rows, nil)
+	for i := 0; o.positioned && i < len(rows); i++ {
+		b.Positions = append(b.Positions, rows[i].Vals[3].(int64))
+	}
+	if err := o.op.Batch(0, b, o.out); err != nil {
 		o.t.Fatal(err)
 	}
 	o.disk.Store.Trim()

@@ -1,8 +1,11 @@
 package process
 
 import (
+	"cmp"
 	"encoding/binary"
 	"fmt"
+	"slices"
+	"sort"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
@@ -17,15 +20,17 @@ import (
 )
 
 // waitingRows is the checkpointed part of the reorder buffer. A row with event time t is stored at
-// t+1, so it becomes due only when no other row with time t can arrive. Duplicate rows share an
-// entry.
+// t+1, so it becomes due only when no other row with time t can arrive.
+//
+// The rows of one key and time are identified by their position, and by a serial number that counts
+// from 0 for each position. Consecutive duplicates share an entry.
 type waitingRows struct {
 	*objstate.TimedEntries
 	keys    *objstate.Keys
 	content *rowstore.Codec
 	slots   []uint32
 	encoded rowkey.Column
-	id      [8]byte
+	suffix  []byte
 }
 
 // waitingTable is both the kind and the name suffix of the reorder buffer's table.
@@ -54,49 +59,112 @@ func (w *waitingRows) add(b *batch.Batch) {
 	w.content.Encode(b.Cols, b.Sel, &w.encoded)
 	rows, copies := &w.Cols[0], &w.Cols[1]
 	for k, slot := range w.slots {
-		row := w.encoded.At(k)
-		// Rows with the same key and time are identified by their hash. Linear probing resolves
-		// collisions.
-		for id := rowkey.HashOf(row); ; id++ {
-			binary.BigEndian.PutUint64(w.id[:], id)
-			x := w.Put(slot, base.Time(b.Times[b.Sel[k]])+1, w.id[:])
-			if copies.Ints[x] == 0 {
-				rows.Strings[x] = string(row)
-			} else if rows.Strings[x] != string(row) {
-				continue
+		i, row := int(b.Sel[k]), w.encoded.At(k)
+		at, position := base.Time(b.Times[i])+1, b.Position(i)
+		put := func(serial int) uint32 { return w.Put(slot, at, w.suffixOf(at, position, serial)[8:]) }
+		x := put(0)
+		if copies.Ints[x] > 0 {
+			last := w.lastSerial(slot, at, position)
+			if x = put(last); rows.Strings[x] != string(row) {
+				x = put(last + 1)
 			}
-			copies.Ints[x]++
-			break
 		}
+		if copies.Ints[x] == 0 {
+			rows.Strings[x] = string(row)
+		}
+		copies.Ints[x]++
 	}
 }
 
-// rowBuilder decodes stored rows into a batch.
-type rowBuilder struct {
-	waiting *waitingRows
-	schema  *arrow.Schema
-	columns *batch.Builder
-	places  []int // the identity mapping of columns
-	data    batch.Rows
+// suffixOf returns the suffix of an entry, which is valid until the next call.
+func (w *waitingRows) suffixOf(at base.Time, position int64, serial int) []byte {
+	w.suffix = binary.BigEndian.AppendUint64(objstate.AppendTime(w.suffix[:0], at), uint64(position))
+	if serial > 0 { // most rows have a position of their own
+		w.suffix = binary.BigEndian.AppendUint64(w.suffix, uint64(serial))
+	}
+	return w.suffix
 }
 
-func newRowBuilder(w *waitingRows, schema *arrow.Schema) *rowBuilder {
-	b := &rowBuilder{waiting: w, schema: schema, columns: batch.NewBuilder(schema)}
+// lastSerial finds the highest serial number of a position by exponential search. It must have an entry.
+func (w *waitingRows) lastSerial(slot uint32, at base.Time, position int64) int {
+	isFree := func(serial int) bool { return w.Find(slot, w.suffixOf(at, position, serial)) == objstate.NoSlot }
+	free := 1
+	for !isFree(free) {
+		free *= 2
+	}
+	taken := free / 2
+	return taken + sort.Search(free-taken-1, func(i int) bool { return isFree(taken + 1 + i) })
+}
+
+// rowBuilder decodes stored rows into a batch, in which rows with equal times and positions are in order of arrival.
+type rowBuilder struct {
+	waiting    *waitingRows
+	schema     *arrow.Schema
+	positioned bool
+	columns    *batch.Builder
+	places     []int // the identity mapping of columns
+	data       batch.Rows
+	tied       []dueEntry // with a serial number above 0; entries of one time come due in any order
+}
+
+// dueEntry is a copy of an entry of waitingRows.
+type dueEntry struct {
+	slot             uint32
+	at               base.Time
+	position, serial int64
+	row              string
+	copies           int64
+}
+
+func newRowBuilder(w *waitingRows, schema *arrow.Schema, positioned bool) *rowBuilder {
+	b := &rowBuilder{waiting: w, schema: schema, positioned: positioned, columns: batch.NewBuilder(schema)}
 	for i := range schema.NumFields() {
 		b.places = append(b.places, i)
 	}
 	return b
 }
 
-// add appends the rows of an entry.
+// add appends the rows of an entry. Entries must come in order of time.
 func (b *rowBuilder) add(slot, x uint32) error {
 	w := b.waiting
-	row, at := []byte(w.Cols[0].Strings[x]), w.Time(x)-1
-	for range w.Cols[1].Ints[x] {
-		if err := w.content.Decode(row, b.columns, b.places); err != nil {
-			return fmt.Errorf("decode the buffered row at %s: %w", at.UTC(), err)
+	suffix := w.Suffix(x)
+	e := dueEntry{slot: slot, at: w.Time(x) - 1, position: int64(binary.BigEndian.Uint64(suffix[8:])),
+		row: w.Cols[0].Strings[x], copies: w.Cols[1].Ints[x]}
+	if len(b.tied) > 0 && b.tied[0].at < e.at {
+		if err := b.decodeTied(); err != nil {
+			return err
 		}
-		b.data.Add(int64(at), w.keys.Hash(slot), w.keys.Key(slot))
+	}
+	if len(suffix) == 16 {
+		return b.decode(e)
+	}
+	e.serial = int64(binary.BigEndian.Uint64(suffix[16:]))
+	b.tied = append(b.tied, e)
+	return nil
+}
+
+func (b *rowBuilder) decodeTied() error {
+	slices.SortFunc(b.tied, func(x, y dueEntry) int { return cmp.Compare(x.serial, y.serial) })
+	for _, e := range b.tied {
+		if err := b.decode(e); err != nil {
+			return err
+		}
+	}
+	clear(b.tied)
+	b.tied = b.tied[:0]
+	return nil
+}
+
+func (b *rowBuilder) decode(e dueEntry) error {
+	w, row := b.waiting, []byte(e.row)
+	for range e.copies {
+		if err := w.content.Decode(row, b.columns, b.places); err != nil {
+			return fmt.Errorf("decode the buffered row at %s: %w", e.at.UTC(), err)
+		}
+		b.data.Add(int64(e.at), w.keys.Hash(e.slot), w.keys.Key(e.slot))
+		if b.positioned {
+			b.data.Positions = append(b.data.Positions, e.position)
+		}
 	}
 	return nil
 }
@@ -105,12 +173,15 @@ func (b *rowBuilder) add(slot, x uint32) error {
 func (b *rowBuilder) full() bool { return operator.BatchFull(b.columns.Len(), b.columns.StringBytes()) }
 
 // take returns the collected rows, or nil if there are none.
-func (b *rowBuilder) take() *batch.Batch {
+func (b *rowBuilder) take() (*batch.Batch, error) {
+	if err := b.decodeTied(); err != nil {
+		return nil, err
+	}
 	n := b.columns.Len()
 	if n == 0 {
-		return nil
+		return nil, nil
 	}
 	out := batch.New(b.schema, b.columns.Build(), n, nil)
 	out.Rows, b.data = b.data, batch.Rows{}
-	return out
+	return out, nil
 }

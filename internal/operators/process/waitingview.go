@@ -60,7 +60,7 @@ func (k waitingView) ExpiredBefore(at operator.Instant) base.Time {
 
 // Live implements RowView.
 func (k waitingView) Live(suffix []byte, _ *segment.Rows, _ int, at operator.Instant) bool {
-	return len(suffix) == 16 && objstate.SuffixTime(suffix) > objstate.ExpiredAt(at.Watermark, 0)
+	return len(suffix) >= 16 && objstate.SuffixTime(suffix) > objstate.ExpiredAt(at.Watermark, 0)
 }
 
 // Suffix implements RowView.
