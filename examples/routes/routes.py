@@ -7,7 +7,7 @@ QUIET = timedelta(hours=6)  # the longest gap that is not reported
 
 def spells(route, flight):
     """Compares each flight with the route's previous one. Flights arrive in the order of their dates."""
-    last = datetime.fromisoformat(route.state["last"]) if route.state else None
+    last = route.state.get("last")
     if flight is None:  # the input has ended, so the last spell stays open
         route.state.clear()
         yield {"quiet_from": last, "resumed_at": None, "gap_minutes": None}
@@ -17,4 +17,4 @@ def spells(route, flight):
     elif flight.date - last > QUIET:
         minutes = (flight.date - last) // timedelta(minutes=1)
         yield {"quiet_from": last, "resumed_at": flight.date, "gap_minutes": minutes}
-    route.state["last"] = flight.date.isoformat()
+    route.state["last"] = flight.date

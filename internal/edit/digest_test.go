@@ -45,6 +45,7 @@ var notInDigest = map[string][]string{
 		"Source.TimeSpec.Ordered", "Source.SkipLost", "Source.Capture.ChangesOnly", "Source.Capture.Events",
 		"Process.Call.TTL", "Process.Call.KeepsState", "Process.Call.Results", "Window.ZoneRules", "Lookup.Columns",
 	},
+	"it follows from the function and its input":                          {"Process.Call.Rows", "Process.Call.TimeColumn"},
 	"it only combines the changes for a sink, and isSameSink compares it": {"Changes.Key"},
 	"the name of the table implies it":                                    {"Source.History", "Source.Requests"},
 	"a change makes the stored nodes stale or retimed; see compare": {

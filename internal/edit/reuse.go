@@ -369,6 +369,9 @@ func (m *merger) refresh(p *placed) {
 		if s.Process != nil && s.Process.Call != nil { // n may be another call of the function
 			call, now := *s.Process.Call, n.Process.Call
 			call.Function, call.Results, call.TTL, call.KeepsState = now.Function, now.Results, now.TTL, now.KeepsState
+			if !slices.Equal(call.Results, s.Process.Call.Results) && call.TimeColumn != now.TimeColumn {
+				call.TimeColumn = "" // the function may no longer declare that column
+			}
 			node.Process.Call = &call
 		}
 	}

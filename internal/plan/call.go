@@ -191,6 +191,8 @@ type ProcessCall struct {
 	Columns  []string      `json:"columns"`  // of the input
 	Results  []Column      `json:"results"`
 	TTL      time.Duration `json:"ttl,omitempty"`
+	// Rows is equal for calls that compute the same rows from the same tables, whichever statements they belong to.
+	Rows string `json:"rows,omitempty"`
 	// KeepsState lets the operator continue with the state of another version of the function.
 	KeepsState bool `json:"keeps_state,omitempty"`
 
@@ -198,6 +200,8 @@ type ProcessCall struct {
 	// time. All rows then wait for the end of the input.
 	SortsBy   string `json:"sorts_by,omitempty"`
 	LocalTime bool   `json:"local_time,omitempty"` // the time is a timestamp without a zone
+	// TimeColumn names the result that has the time of its call, if there is one.
+	TimeColumn string `json:"time_column,omitempty"`
 }
 
 // FunctionID returns the ID of the external function that the node calls, or "".

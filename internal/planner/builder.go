@@ -27,6 +27,8 @@ type Builder struct {
 	schemas  map[string]*arrow.Schema // of the sources, by name
 	scope    Scope
 	steps    map[string]int // by Scope.Prefix: the number of nodes that have got a generated name
+
+	calls map[string]*typedNode // the calls of process functions, by callKey
 }
 
 // DescribeFunc returns all columns of a source or a lookup table, whose connector is n.Impl.
@@ -47,7 +49,10 @@ type typedNode struct {
 	Node
 	inputs []*typedNode
 
+	prefix string // of the Scope in which it was added
+
 	shuffled bool // its rows have passed a KeyBy
+	inOrder  bool // its rows are in the order in which a process function in time order has emitted them
 	captured bool // it is downstream of a captured table
 	// passesRetractions is set if it retracts a row only when a captured table does.
 	passesRetractions bool
@@ -58,7 +63,8 @@ type typedNode struct {
 // NewBuilder returns a builder without nodes. It calls describe once for each source, and for each lookup that
 // does not list the columns of its table.
 func NewBuilder(describe DescribeFunc) *Builder {
-	return &Builder{describe: describe, schemas: map[string]*arrow.Schema{}, steps: map[string]int{}}
+	return &Builder{describe: describe, schemas: map[string]*arrow.Schema{}, steps: map[string]int{},
+		calls: map[string]*typedNode{}}
 }
 
 // Enter applies a scope to the nodes that are added until the returned function is called.
@@ -78,17 +84,54 @@ func (b *Builder) Enter(s Scope) (leave func()) {
 //   - projections for nested fields that serve as keys, and for the types of a union
 //   - a shuffle before a call whose answers must be stored
 //
+// If an equal call of a process function has been added before, Add returns that node instead.
+//
 // It returns the errors of the describe function and of Limit unchanged. Any other error is of kind Invalid, and
 // lists the mistakes with their locations.
 func (b *Builder) Add(spec plan.Spec, inputs ...*plan.Node) (*plan.Node, error) {
 	if err := b.Limit.Check(0); err != nil {
 		return nil, err
 	}
-	added, err := b.add(b.newNode(spec), b.typed(inputs))
+	n := b.newNode(spec)
+	key := b.callKey(n, b.typed(inputs))
+	if earlier := b.calls[key]; earlier != nil {
+		return earlier.Spec, nil
+	}
+	added, err := b.add(n, b.typed(inputs))
 	if err != nil {
 		return nil, err
 	}
+	if key != "" {
+		b.calls[key] = added
+	}
 	return added.Spec, nil
+}
+
+// callKey identifies the rows of a call of a process function in SQL, and is empty for other nodes. Such a function
+// may be slow and need not be deterministic, so all results must get the rows of one operator.
+//
+// plan.ProcessCall.Rows covers the query. The key adds the nodes from which the statement has read its tables,
+// because two statements may read a table at different positions.
+func (b *Builder) callKey(n *plan.Node, inputs []*typedNode) string {
+	if n.Process == nil || n.Process.Call == nil || n.Process.Call.Rows == "" {
+		return ""
+	}
+	parts := []any{n.Process.Call}
+	isSeen := map[*typedNode]bool{}
+	for queue := slices.Clone(inputs); len(queue) > 0; queue = queue[1:] {
+		switch in := queue[0]; {
+		case isSeen[in]:
+		case in.prefix != b.scope.Prefix, len(in.inputs) == 0, in.Spec.Process != nil:
+			parts = append(parts, in.Spec.ID)
+		default:
+			queue = append(queue, in.inputs...)
+			if in.Spec.TTL > 0 { // a statement's state_ttl changes the input
+				parts = append(parts, in.Spec.TTL.String())
+			}
+		}
+		isSeen[queue[0]] = true
+	}
+	return plan.Hash(parts...)
 }
 
 // AllowRename lets a result of Add give up its name if another node has the same one.
@@ -107,6 +150,12 @@ func (b *Builder) TypeOf(n *plan.Node) operator.RowType { return b.nodes[n.ID].O
 
 // IsShuffled reports whether the rows of a node have passed a KeyBy, and so have left the stage of the sources.
 func (b *Builder) IsShuffled(n *plan.Node) bool { return b.nodes[n.ID].shuffled }
+
+// KeepsArrival reports whether the rows of a node that have equal event times come in a defined order: that of
+// their splits, or that in which a process function has emitted them.
+func (b *Builder) KeepsArrival(n *plan.Node) bool {
+	return !b.nodes[n.ID].shuffled || b.nodes[n.ID].inOrder
+}
 
 // Reaches reports whether the rows of one node of the builder reach another.
 func (b *Builder) Reaches(from, to *plan.Node) bool {
@@ -208,7 +257,7 @@ func viewKey(in operator.RowType) []string {
 // connect returns a node with the types of its inputs, but without its own.
 func (b *Builder) connect(spec *plan.Node, inputs []*typedNode) (*typedNode, error) {
 	n := &typedNode{Node: Node{Node: operator.Node{Spec: spec}}, inputs: inputs}
-	spec.Bounded = b.Bounded
+	n.prefix, spec.Bounded = b.scope.Prefix, b.Bounded
 	upstream := make([]*Node, len(inputs))
 	for i, in := range inputs {
 		upstream[i] = &in.Node
@@ -229,6 +278,12 @@ func (b *Builder) bind(n *typedNode) error {
 		n.shuffled = n.shuffled || in.shuffled
 		n.captured = n.captured || in.captured
 		n.passesRetractions = n.passesRetractions || (in.passesRetractions && !endsRetractions)
+	}
+	switch n.Spec.Kind {
+	case plan.KindProcess:
+		n.inOrder = n.Spec.Process.InTimeOrder
+	case plan.KindProject, plan.KindFilter, plan.KindUnnest, plan.KindCall:
+		n.inOrder = n.inputs[0].inOrder
 	}
 	b.register(n)
 	return nil

@@ -22,6 +22,6 @@ class Warning(UserWarning):
 
 
 class Retry(OSError):
-    """A connector's handler raises this for a temporary failure. Sabot reports an outage, and tries again."""
+    """A function or a connector raises this for a temporary failure. Sabot repeats the call, and loses no row."""
 
     __module__ = "sabot_stream"

@@ -16,13 +16,15 @@ import (
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/internal/plan"
+	"github.com/sabot-stream/sabot/internal/plan/eventtime"
 	"github.com/sabot-stream/sabot/internal/plan/udf"
 	"github.com/sabot-stream/sabot/objstate"
 	"github.com/sabot-stream/sabot/timers"
 )
 
 // batched runs a udf.BatchHandler. Each key has a value with its state and one with the time of its timer, because
-// timers cannot be looked up by key. The handler undoes its failed calls itself, so the undo log is not used.
+// timers cannot be looked up by key. The large parts of a state are entries of a map. The handler undoes its
+// failed calls itself, so the undo log is not used.
 type batched struct {
 	p        *process
 	function *udf.External
@@ -30,7 +32,9 @@ type batched struct {
 	state    *cell[string]
 	timer    *cell[int64]
 	timers   *objstate.Timers
-	sortsBy  int // the column for plan.ProcessCall.SortsBy, or -1
+	entries  *batchEntries
+	sortsBy  int  // the column for plan.ProcessCall.SortsBy, or -1
+	isTimed  bool // the output has an event time
 
 	work      udf.KeyedBatch
 	slots     []uint32 // by key of work
@@ -44,7 +48,7 @@ const (
 	maxFinalFirings = 1000
 )
 
-// stateOfCall returns the declarations of the state, of the timer's time, and of the timer.
+// stateOfCall returns the declarations of the state, the timer's time, the timer, the entries, and their expiry.
 func stateOfCall(spec *plan.ProcessSpec) []plan.StateDecl {
 	domain := plan.ByProcessingTime
 	if spec.InTimeOrder {
@@ -55,7 +59,12 @@ func stateOfCall(spec *plan.ProcessSpec) []plan.StateDecl {
 	}
 	state := value("state", types.String)
 	state.TTL, state.Clock = spec.Call.TTL, domain
-	return []plan.StateDecl{state, value("timer", types.TimestampTZ), {Name: "fire", Kind: plan.TimerState, Domain: domain}}
+	entries := value("entries", types.String)
+	entries.Kind, entries.Key, entries.KeyType = plan.MapState, types.String, types.ArrowName(types.String)
+	timer := func(name string) plan.StateDecl {
+		return plan.StateDecl{Name: name, Kind: plan.TimerState, Domain: domain}
+	}
+	return []plan.StateDecl{state, value("timer", types.TimestampTZ), timer("fire"), entries, timer("expire")}
 }
 
 // resultsOfCall returns the columns that follow the key in the output.
@@ -86,6 +95,9 @@ func bindCall(spec *plan.ProcessSpec, rows operator.RowType) (out operator.RowTy
 	}
 	if spec.Call.SortsBy == "" {
 		out.LateRows = new(rows)
+		if name := spec.Call.TimeColumn; name != "" {
+			out.Timed, out.Time, out.EventTime = true, []string{name}, eventtime.Of(name)
+		}
 	} else {
 		rows.Timed = true
 	}
@@ -100,11 +112,12 @@ func newBatched(cfg Config, n *operator.Node, lane operator.Lane) (operator.Oper
 		return nil, base.WithKind(base.Invalid, fmt.Errorf("the job lacks the function %s", spec.Call.Function))
 	}
 	input := &udf.KeyedInput{Keys: cfg.KeyFields, Results: cfg.Out.Fields()[len(cfg.KeyFields):], TTL: spec.Call.TTL}
-	input.LocalTime = spec.Call.LocalTime
+	input.LocalTime, input.TimeColumn = spec.Call.LocalTime, spec.Call.TimeColumn
 	for _, name := range spec.Call.Columns {
 		input.Columns = append(input.Columns, cfg.In.Field(cfg.In.FieldIndices(name)[0]))
 	}
 	x := &batched{function: f, lane: lane, sortsBy: -1, work: udf.KeyedBatch{KeyedInput: input}}
+	x.isTimed = n.Out.Timed
 	if spec.Call.SortsBy != "" {
 		x.sortsBy = cfg.In.FieldIndices(spec.Call.SortsBy)[0]
 	}
@@ -115,6 +128,9 @@ func newBatched(cfg Config, n *operator.Node, lane operator.Lane) (operator.Oper
 		x.p, p.batched = p, x
 		x.state, x.timer = h.Value(state[0]).(*cell[string]), h.Value(state[1]).(*cell[int64])
 		x.timers = h.Timer(state[2], nil).(*timerCell).s
+		x.entries = &batchEntries{x: x, cell: h.Map(state[3]).(*mapCell[string, string])}
+		x.entries.expiry = h.Timer(state[4], nil).(*timerCell).id
+		x.work.Entries = x.entries
 		return nil
 	})
 }
@@ -173,18 +189,26 @@ func (x *batched) call(b *batch.Batch, rows []int32, out operator.Collector) err
 func (x *batched) fire(until base.Time, out operator.Collector) error {
 	for {
 		x.slots = x.slots[:0]
-		for len(x.slots) < timersPerBatch {
+		var expiries []timers.Timer
+		for len(x.slots)+len(expiries) < timersPerBatch {
 			t, ok := x.timers.Pop(until)
 			if !ok {
 				break
 			}
-			x.slots = append(x.slots, t.Slot)
+			if t.ID == x.entries.expiry {
+				expiries = append(expiries, t)
+			} else {
+				x.slots = append(x.slots, t.Slot)
+			}
 		}
-		if len(x.slots) == 0 {
+		if len(x.slots)+len(expiries) == 0 {
 			return nil
 		}
 		if err := x.firePopped(until, out); err != nil {
 			return err
+		}
+		if until != base.EndOfTime { // nothing expires at the end of the input
+			x.entries.expire(expiries)
 		}
 		// One watermark can fire timers for more keys than fit in memory.
 		if !x.p.keys.Complete() {
@@ -227,8 +251,8 @@ func (x *batched) stopTimers(out operator.Collector) error {
 // dropTimers removes all timers with their times. Otherwise a key would seem to have a timer if the
 // job resumes with more input.
 func (x *batched) dropTimers(out operator.Collector) error {
-	for dropped := 0; ; dropped++ {
-		if dropped%timersPerBatch == 0 && !x.p.keys.Complete() {
+	for popped, dropped := 0, 0; ; popped++ {
+		if popped%timersPerBatch == 0 && !x.p.keys.Complete() {
 			if err := x.p.keys.Reclaim(); err != nil {
 				return err
 			}
@@ -238,7 +262,10 @@ func (x *batched) dropTimers(out operator.Collector) error {
 			out.Dropped(dropped)
 			return nil
 		}
-		x.p.keys.Clear(t.Slot, x.timer.col)
+		if t.ID != x.entries.expiry {
+			x.p.keys.Clear(t.Slot, x.timer.col)
+			dropped++
+		}
 	}
 }
 
@@ -250,6 +277,8 @@ func (x *batched) load() {
 		k := udf.KeyState{Used: base.NoTime, Timer: x.timerOf(slot)}
 		if x.state.has(slot) {
 			k.State, k.Used = (*x.state.values)[slot], base.Time(x.state.used(slot))
+		} else {
+			x.entries.clear(slot) // a sweep or a compaction has dropped the expired state that they belong to
 		}
 		w.States = append(w.States, k)
 	}
@@ -332,6 +361,10 @@ func (x *batched) emit(out operator.Collector) error {
 	w.Emitters = w.Emitters[:0]
 	b := batch.New(x.p.cfg.Out, append(columns, w.Output.Build()...), len(slots), nil)
 	b.Hashes, b.Keys = x.p.keys.KeysOf(slots)
+	if x.isTimed {
+		b.Times = slices.Clone(w.Emitted)
+	}
+	w.Emitted = w.Emitted[:0]
 	return out.Emit(b)
 }
 
@@ -339,12 +372,13 @@ func (x *batched) emit(out operator.Collector) error {
 func (x *batched) store() {
 	for i, slot := range x.slots {
 		k := &x.work.States[i]
-		switch {
-		case !k.IsCalled: // its state is unchanged
-		case k.State != "":
-			x.state.set(slot, k.State, int64(k.Used))
-		case x.state.has(slot):
+		switch has := x.state.has(slot); {
+		case k.State == "" && has:
 			x.p.keys.Clear(slot, x.state.col)
+		case k.State == "":
+		case !has || k.State != (*x.state.values)[slot] || (x.work.TTL > 0 && int64(k.Used) != x.state.used(slot)):
+			x.state.set(slot, k.State, int64(k.Used))
+			x.entries.scheduleExpiry(slot)
 		}
 		was := x.timerOf(slot)
 		if k.Timer == was {

@@ -6,7 +6,8 @@
 // watermark passes, and rows and timers are interleaved by event time.
 //
 // A function in another process is a udf.BatchHandler. It gets the rows of many keys at once, with
-// their state, so it has only one value and one timer for each key.
+// their state, so it has only one value and one timer for each key. It asks for the entries of one map
+// when it needs them.
 //
 // # State
 //
@@ -16,7 +17,7 @@
 //	OP.HANDLE   key, map key or list index -> value
 //	OP.timers   key, event time, timer ID
 //	OP.ticks    key, processing time, timer ID
-//	OP.waiting  key, event time + 1, row hash -> encoded row, count
+//	OP.waiting  key, event time + 1, position, serial number -> encoded row, count
 //
 // State with a TTL has an extra column with its last access time.
 //

@@ -8,6 +8,9 @@
 //	{"id", "kind", ...}  ->  {} or {"error"}    creates the Runner of the module runner/KIND.py
 //	{"id", ...}          ->  the result of that runner's method call
 //
+// Before it responds, a runner may ask questions. A question is a line that begins with "?", and its answer is the next
+// line on descriptor 3.
+//
 // A nested value is an array of its children; see Shape. After a second, a function returns the
 // results that it has so far, and the remaining rows are sent again. The timeout therefore applies
 // to a row, regardless of the size of its batch.

@@ -2,6 +2,7 @@ package python
 
 import (
 	"context"
+	"encoding/json"
 	"slices"
 	"time"
 
@@ -15,7 +16,7 @@ import (
 
 // Function is a udf.Caller. Its fields must not change after the first use.
 //
-//	{"id", "columns": [[...], ...]}  ->  [result or {"error"}, ...]
+//	{"id", "columns": [[...], ...]}  ->  [result or {"error", "retry"}, ...]
 type Function struct {
 	*Pool
 	ID, Name, Body string
@@ -49,31 +50,86 @@ func (f *Function) shapeOf(t arrow.DataType) *Shape {
 	return ShapeOf(t, Conversions{ParseJSON: f.ParseJSON})
 }
 
-// callInOrder uses one interpreter at a time. It appends to answers, which must be empty and have
-// the capacity for all rows.
+// callInOrder uses one interpreter at a time. It stores an answer for each row of arguments.
 func (f *Function) callInOrder(ctx context.Context, arguments []string, answers []udf.Answer) error {
-	// After a crash, the rows of the lost request are sent one by one. Unlike bisection, that loses
-	// only one more interpreter, and waits for only one more timeout.
-	searching := false
-	for len(answers) < len(arguments) {
-		rows := arguments[len(answers):]
-		if searching {
-			rows = rows[:1]
-		}
-		response, lost, err := f.exchange(ctx, f.define, f.encodeRequest(rows), f.Timeout, searching)
-		switch {
-		case err != nil:
+	c := orderedCalls{f: f, rows: arguments}
+	for i := range answers {
+		c.answers = append(c.answers, &answers[i])
+	}
+	for len(c.rows) > 0 {
+		if err := udf.Retry(ctx, func() error { return c.advance(ctx) }); err != nil {
 			return err
-		case lost == nil:
-			answers = f.appendAnswers(answers, response)
-		case searching:
-			answers = append(answers, udf.Answer{Failure: lost.Error(), Erratic: true})
-			searching = false
-		default:
-			searching = true
 		}
 	}
 	return nil
+}
+
+// orderedCalls holds the rows that have no answer yet, and the places for their answers.
+type orderedCalls struct {
+	f       *Function
+	rows    []string
+	answers []*udf.Answer
+	// After a crash, the rows of the lost request are sent one by one. Unlike bisection, that loses
+	// only one more interpreter, and waits for only one more timeout.
+	searching bool
+}
+
+// advance sends one request. The error is of kind Retry if all calls of the response must be repeated.
+func (c *orderedCalls) advance(ctx context.Context) error {
+	rows := c.rows
+	if c.searching {
+		rows = rows[:1]
+	}
+	response, lost, err := c.f.exchange(ctx, c.f.define, c.f.encodeRequest(rows), nil, c.f.Timeout, c.searching)
+	switch {
+	case err != nil:
+		return err
+	case lost == nil:
+		return c.store(response)
+	case c.searching:
+		*c.answers[0] = udf.Answer{Failure: lost.Error(), Erratic: true}
+		c.rows, c.answers = c.rows[1:], c.answers[1:]
+	}
+	c.searching = !c.searching
+	return nil
+}
+
+// store stores the answers of a response, and keeps the rows whose calls must be repeated.
+func (c *orderedCalls) store(response []byte) (retry error) {
+	result, values := c.f.shapeOf(c.f.Result), make([]byte, 0, len(response))
+	var rows []string
+	var answers []*udf.Answer
+	n := 0
+	for _, item := range jsontext.Children(response) {
+		var failure struct {
+			Error string
+			Retry bool
+		}
+		var a udf.Answer
+		if item[0] == '{' {
+			_ = json.Unmarshal(item, &failure) // the runner has written it
+			a.Failure = failure.Error
+		} else if more, err := result.AppendElement(values, item); err != nil {
+			a.Failure = err.Error()
+		} else {
+			a.Value = text.UnsafeString(more[len(values):]) // these bytes never change
+			values = more
+		}
+		if failure.Retry {
+			rows, answers, retry = append(rows, c.rows[n]), append(answers, c.answers[n]), retryError(failure.Error)
+		} else {
+			*c.answers[n] = a
+		}
+		n++
+	}
+	c.rows, c.answers = c.rows[n:], c.answers[n:]
+	if retry != nil {
+		c.rows, c.answers = append(rows, c.rows...), append(answers, c.answers...)
+	}
+	if len(rows) < n {
+		return nil
+	}
+	return retry
 }
 
 func (f *Function) encodeRequest(rows []string) []byte {
@@ -90,21 +146,4 @@ func (f *Function) encodeRequest(rows []string) []byte {
 		request = append(jsontext.Close(request, ']'), ',')
 	}
 	return append(jsontext.Close(request, ']'), '}')
-}
-
-func (f *Function) appendAnswers(answers []udf.Answer, response []byte) []udf.Answer {
-	result, values := f.shapeOf(f.Result), make([]byte, 0, len(response))
-	for _, item := range jsontext.Children(response) {
-		var a udf.Answer
-		if item[0] == '{' {
-			a.Failure = errorOf(item)
-		} else if more, err := result.AppendElement(values, item); err != nil {
-			a.Failure = err.Error()
-		} else {
-			a.Value = text.UnsafeString(more[len(values):]) // these bytes never change
-			values = more
-		}
-		answers = append(answers, a)
-	}
-	return answers
 }

@@ -149,6 +149,15 @@ func errorOf(object []byte) string {
 // Exchange sends a line of JSON without its end, and returns the response, which the caller owns. If it fails, it
 // stops the interpreter.
 func (in *Interpreter) Exchange(ctx context.Context, request []byte, timeout time.Duration) ([]byte, error) {
+	return in.converse(ctx, request, timeout, nil)
+}
+
+// answerFunc returns the answer to a runner's question. Both are JSON.
+type answerFunc func(question []byte) []byte
+
+// converse is Exchange for a runner that may ask questions before it responds.
+func (in *Interpreter) converse(ctx context.Context, request []byte, timeout time.Duration,
+	answer answerFunc) ([]byte, error) {
 	limited, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	disarm := context.AfterFunc(limited, func() {
@@ -158,10 +167,9 @@ func (in *Interpreter) Exchange(ctx context.Context, request []byte, timeout tim
 	if !in.hasSources {
 		request, in.hasSources = slices.Concat(sources(), request), true
 	}
-	var response []byte
-	_, err := in.requests.Write(append(request, '\n'))
-	if err == nil {
-		response, err = in.lines.ReadBytes('\n')
+	response, err := in.send(request)
+	for err == nil && answer != nil && response[0] == '?' {
+		response, err = in.send(answer(response[1 : len(response)-1]))
 	}
 	inTime := disarm()
 	if inTime && err == nil {
@@ -183,6 +191,14 @@ func (in *Interpreter) Exchange(ctx context.Context, request []byte, timeout tim
 		return nil, fmt.Errorf("%w %w%s", ErrLost, errTimeout, frames)
 	}
 	return nil, fmt.Errorf("%w has died (%s)%s", ErrLost, in.process.ProcessState, frames)
+}
+
+// send writes a line, and returns the next line of the interpreter with its end.
+func (in *Interpreter) send(line []byte) ([]byte, error) {
+	if _, err := in.requests.Write(append(line, '\n')); err != nil {
+		return nil, err
+	}
+	return in.lines.ReadBytes('\n')
 }
 
 // interrupt makes the interpreter write its traceback, and exit.

@@ -32,7 +32,7 @@ func (f *Function) Call(ctx context.Context, arguments []string) ([]udf.Answer, 
 	callShare := func(i int) {
 		from, to := i*len(arguments)/n, (i+1)*len(arguments)/n
 		began := time.Now()
-		errs[i] = f.callInOrder(ctx, arguments[from:to], answers[from:from:to])
+		errs[i] = f.callInOrder(ctx, arguments[from:to], answers[from:to])
 		perRow[i] = time.Since(began) / time.Duration(to-from)
 	}
 	var others sync.WaitGroup

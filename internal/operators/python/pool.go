@@ -59,9 +59,10 @@ func MayHaveBeenKilled(err error, attempt int) bool {
 }
 
 // exchange sends a request to an interpreter that define has prepared. The timeout applies to one call of the
-// user's code. If the interpreter is lost, the caller should repeat the calls one by one, with isSingle.
+// user's code. If the interpreter is lost, the caller should repeat the calls one by one, with isSingle. answer may
+// be nil.
 func (p *Pool) exchange(ctx context.Context, define func(context.Context, *Interpreter) error, request []byte,
-	timeout time.Duration, isSingle bool) (response []byte, lost, err error) {
+	answer answerFunc, timeout time.Duration, isSingle bool) (response []byte, lost, err error) {
 	defer udf.ReportProgress(ctx)
 	for attempt := 1; ; attempt++ {
 		lost = nil
@@ -69,7 +70,7 @@ func (p *Pool) exchange(ctx context.Context, define func(context.Context, *Inter
 			if err := define(ctx, in); err != nil {
 				return err
 			}
-			if response, err = in.Exchange(ctx, request, slice+timeout); errors.Is(err, ErrLost) {
+			if response, err = in.converse(ctx, request, slice+timeout, answer); errors.Is(err, ErrLost) {
 				lost, err = err, nil
 			}
 			return err
@@ -92,6 +93,9 @@ func (p *Pool) exchange(ctx context.Context, define func(context.Context, *Inter
 		}
 	}
 }
+
+// retryError returns the error for a call that has raised sabot_stream.Retry.
+func retryError(traceback string) error { return base.WithKind(base.Retry, errors.New(traceback)) }
 
 // use lends an interpreter to f.
 func (p *Pool) use(ctx context.Context, f func(*Interpreter) error) (err error) {

@@ -1,6 +1,7 @@
 package python
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -22,10 +23,17 @@ import (
 // A request has a list for each column of the keys, and their rows one key after the other. Times are
 // microseconds since 1970. The response covers the first keys, some of which may have calls left.
 //
-//	{"id", "until", "ended", "single", "keys": [[...], ...], "states": [[state, used, timer, rows], ...],
+//	{"id", "until", "ended", "ordered", "single", "keys": [[...], ...], "states": [[state, used, timer, rows], ...],
 //	 "times": [...], "columns": [[...], ...]}
-//	-> [first keys that are done, [[state or null, used, timer, rows taken], ...], [[key, result], ...],
-//	    [[key, index of the row or -1, time, error], ...]]
+//	-> [first keys that are done, [[state, used, timer, rows taken], ...], [[key, time, result], ...],
+//	    [[key, index of the row or -1, time, error], ...],
+//	    [[key, prefix of the entries to delete], ...], [[key, name, [value] or []], ...], error of a call to repeat]
+//
+// The runner asks for udf.Entries by name or by prefix. The answer has those that exist:
+//
+//	[[key, name, is prefix], ...]  ->  [[key, name, value], ...]
+//
+// States, names and values are stored as the runner has written them; see runner/state.py.
 type Process struct {
 	*Pool
 	Name, Body  string
@@ -56,7 +64,7 @@ type processRunner struct {
 
 func (p *Process) runnerFor(in *udf.KeyedInput) processRunner {
 	return processRunner{p, plan.Hash(p.shapeOf(in.Keys), p.shapeOf(in.Columns), p.shapeOf(in.Results), in.LocalTime,
-		in.TTL)}
+		in.TTL, in.TimeColumn)}
 }
 
 func (r processRunner) id() string { return fmt.Sprintf("%p %s", r.Process, r.input) }
@@ -67,7 +75,7 @@ func (p *Process) definer(r processRunner, input *udf.KeyedInput) func(context.C
 			return map[string]any{"id": r.id(), "kind": "process", "name": p.Name, "body": p.Body,
 				"handler": p.Handler, "keys": p.shapeOf(input.Keys), "columns": p.shapeOf(input.Columns),
 				"result": p.shapeOf(input.Results), "local": input.LocalTime, "ttl": input.TTL.Microseconds(),
-				"max_state": udf.MaxStateBytes, "concurrency": p.Concurrency}
+				"time": input.TimeColumn, "concurrency": p.Concurrency}
 		})
 	}
 }
@@ -78,28 +86,63 @@ func (p *Process) shapeOf(fields []arrow.Field) *Shape {
 
 // Advance implements udf.BatchHandler.
 func (p *Process) Advance(ctx context.Context, b *udf.KeyedBatch) error {
+	return udf.Retry(ctx, func() error { return p.advance(ctx, b) })
+}
+
+// advance sends one request. The error is of kind Retry if all calls of the response must be repeated.
+func (p *Process) advance(ctx context.Context, b *udf.KeyedBatch) error {
 	r := p.runnerFor(b.KeyedInput)
-	response, lost, err := p.exchange(ctx, p.definer(r, b.KeyedInput), p.encodeRequest(r, b), p.Timeout, b.OneByOne)
+	answer := func(question []byte) []byte { return findEntries(b, question) }
+	response, failure, err := p.exchange(ctx, p.definer(r, b.KeyedInput), p.encodeRequest(r, b), answer, p.Timeout,
+		b.OneByOne)
 	if err != nil {
 		return err
 	}
-	failure := lost
-	if lost == nil {
-		failure = p.applyResponse(b, response)
+	if failure == nil {
+		var parts [7][]byte
+		items(response, parts[:])
+		if failure = p.appendOutput(b, parts[2]); failure == nil {
+			return applyResponse(b, parts)
+		}
 	}
 	// Later calls of the response have seen the state of the faulty one, so all of them are repeated.
-	if failure != nil && b.OneByOne {
+	if b.OneByOne {
 		failNextCall(b, failure)
 	}
-	b.OneByOne = b.OneByOne || failure != nil
+	b.OneByOne = true
 	return nil
 }
+
+// findEntries answers a question of the runner.
+func findEntries(b *udf.KeyedBatch, question []byte) []byte {
+	answer := []byte{'['}
+	var fields [3][]byte
+	add := func(name, value string) {
+		answer = append(append(append(append(answer, '['), fields[0]...), `,"`...), name...)
+		answer = append(append(append(answer, `",`...), value...), "],"...)
+	}
+	for _, item := range jsontext.Children(question) {
+		items(item, fields[:])
+		key, name := b.Done+int(parseIndex(fields[0])), entryName(fields[1])
+		if isPrefix := fields[2][0] == 't'; isPrefix {
+			for name, value := range b.Entries.WithPrefix(key, name) {
+				add(name, value)
+			}
+		} else if value, ok := b.Entries.Get(key, name); ok {
+			add(name, value)
+		}
+	}
+	return jsontext.Close(answer, ']')
+}
+
+// entryName returns a JSON string without its quotes. The escapes remain, because a key may have a lone surrogate.
+func entryName(quoted []byte) string { return string(quoted[1 : len(quoted)-1]) }
 
 // failNextCall skips the call that the runner would make first.
 func failNextCall(b *udf.KeyedBatch, reason error) {
 	k := &b.States[b.Done]
 	failure := udf.KeyFailure{Key: int32(b.Done), Row: -1, At: k.Timer, Reason: reason.Error()}
-	if len(k.Rows) == 0 || (k.Timer != base.NoTime && k.Timer < b.TimeOf(k.Rows[0])) {
+	if len(k.Rows) == 0 || (b.Times != nil && k.Timer != base.NoTime && k.Timer < b.TimeOf(k.Rows[0])) {
 		k.Timer = base.NoTime
 	} else {
 		failure.Row, k.Rows = k.Rows[0], k.Rows[1:]
@@ -116,14 +159,14 @@ func (p *Process) encodeRequest(r processRunner, b *udf.KeyedBatch) (request []b
 	if b.OneByOne {
 		limit = 1
 	}
-	request = fmt.Appendf(nil, `{"id":%q,"single":%t,"ended":%t,"until":%d,"states":[`, r.id(), b.OneByOne,
-		b.Until == base.EndOfTime, b.Until)
+	request = fmt.Appendf(nil, `{"id":%q,"single":%t,"ended":%t,"ordered":%t,"until":%d,"states":[`, r.id(),
+		b.OneByOne, b.Until == base.EndOfTime, b.Times != nil, b.Until)
 	var keys, rows []int32
 	for i := b.Done; i < len(b.States) && max(len(keys), len(rows)) < limit && len(request) < maxRequestBytes; i++ {
 		k := &b.States[i]
 		n := min(len(k.Rows), limit-len(rows))
 		keys, rows = append(keys, int32(i)), append(rows, k.Rows[:n]...)
-		request = append(jsontext.AppendJSONString(append(request, '['), k.State), ',')
+		request = append(append(append(request, '['), cmp.Or(k.State, "{}")...), ',')
 		request = append(appendTime(append(appendTime(request, k.Used), ','), k.Timer), ',')
 		request = append(strconv.AppendInt(request, int64(n), 10), "],"...)
 	}
@@ -179,13 +222,10 @@ func parseTime(number []byte) base.Time {
 
 func parseIndex(number []byte) int32 { return int32(parseTime(number)) }
 
-// applyResponse applies nothing if some result does not fit its column, and returns that error.
-func (p *Process) applyResponse(b *udf.KeyedBatch, response []byte) error {
-	var parts, fields [4][]byte
-	items(response, parts[:])
-	if err := p.appendOutput(b, parts[2]); err != nil {
-		return err
-	}
+// applyResponse applies all parts of a response but its output. Its error is as for advance.
+func applyResponse(b *udf.KeyedBatch, parts [7][]byte) error {
+	var fields [4][]byte
+	changeEntries(b, parts[4], parts[5])
 	for _, item := range jsontext.Children(parts[3]) {
 		items(item, fields[:])
 		f := udf.KeyFailure{Key: int32(b.Done) + parseIndex(fields[0]), Row: parseIndex(fields[1])}
@@ -198,44 +238,85 @@ func (p *Process) applyResponse(b *udf.KeyedBatch, response []byte) error {
 		}
 		b.Failures = append(b.Failures, f)
 	}
-	next := b.Done
+	next, hasAdvanced := b.Done, false
 	for _, item := range jsontext.Children(parts[1]) {
 		items(item, fields[:])
 		k := &b.States[next]
-		if fields[0][0] != 'n' {
-			k.State, k.Used, k.IsCalled = string(jsontext.Unquote(fields[0])), parseTime(fields[1]), true
+		if string(fields[0]) == "{}" {
+			k.State = ""
+		} else if string(fields[0]) != k.State {
+			k.State = string(fields[0])
 		}
-		k.Timer, k.Rows = parseTime(fields[2]), k.Rows[parseIndex(fields[3]):]
+		timer, taken := parseTime(fields[2]), parseIndex(fields[3])
+		hasAdvanced = hasAdvanced || taken > 0 || timer != k.Timer
+		k.Used, k.Timer, k.Rows = parseTime(fields[1]), timer, k.Rows[taken:]
 		next++
 	}
 	b.Done += int(parseIndex(parts[0]))
 	if b.Done == next && len(b.States[next-1].Rows) > 0 { // the request has had only its first rows
 		b.Done--
 	}
+	if reason := jsontext.Unquote(parts[6]); len(reason) > 0 && !hasAdvanced {
+		return retryError(string(reason))
+	}
 	return nil
 }
 
+func changeEntries(b *udf.KeyedBatch, drops, writes []byte) {
+	var fields [3][]byte
+	for _, item := range jsontext.Children(drops) {
+		items(item, fields[:])
+		key := b.Done + int(parseIndex(fields[0]))
+		for name := range b.Entries.WithPrefix(key, entryName(fields[1])) {
+			b.Entries.Delete(key, name)
+		}
+	}
+	for _, item := range jsontext.Children(writes) {
+		items(item, fields[:])
+		key, name := b.Done+int(parseIndex(fields[0])), entryName(fields[1])
+		if value := fields[2][1 : len(fields[2])-1]; len(value) > 0 {
+			b.Entries.Put(key, name, string(value))
+		} else {
+			b.Entries.Delete(key, name)
+		}
+	}
+}
+
+// appendOutput appends nothing if some result does not fit its column, and returns that error.
 func (p *Process) appendOutput(b *udf.KeyedBatch, rows []byte) (err error) {
 	columns, before := p.shapeOf(b.Results).Children, len(b.Emitters)
-	var fields [2][]byte
+	var fields [3][]byte
 	var element []byte
 	values := make([][]byte, len(columns))
 	for _, row := range jsontext.Children(rows) {
 		items(row, fields[:])
-		items(fields[1], values)
+		items(fields[2], values)
+		now := int64(parseTime(fields[1]))
 		for c, shape := range columns {
-			if element, err = shape.AppendElement(element[:0], values[c]); err != nil {
-				b.Output.Truncate(before)
-				b.Emitters = b.Emitters[:before]
-				return fmt.Errorf("column %q: %w", b.Results[c].Name, err)
+			var v types.Value
+			var null bool
+			if element, err = shape.AppendElement(element[:0], values[c]); err == nil {
+				v, null, _ = types.NextElement(string(element))
 			}
-			if v, null, _ := types.NextElement(string(element)); null {
+			if err == nil && b.Results[c].Name == b.TimeColumn {
+				if !null && v.Int != now {
+					err = fmt.Errorf("it is the event time of the result, because ORDER BY has its name, but %s is not "+
+						"key.now: give a column with another time another name", values[c])
+				}
+				v, null = types.Value{Int: now}, false
+			}
+			switch {
+			case err != nil:
+				b.Output.Truncate(before)
+				b.Emitters, b.Emitted = b.Emitters[:before], b.Emitted[:before]
+				return fmt.Errorf("column %q: %w", b.Results[c].Name, err)
+			case null:
 				b.Output.AppendNull(c)
-			} else {
+			default:
 				b.Output.Append(c, v)
 			}
 		}
-		b.Emitters = append(b.Emitters, int32(b.Done)+parseIndex(fields[0]))
+		b.Emitters, b.Emitted = append(b.Emitters, int32(b.Done)+parseIndex(fields[0])), append(b.Emitted, now)
 	}
 	return nil
 }

@@ -50,7 +50,7 @@ func (d *Dispatcher) Run(ctx context.Context, items []int32, call func(context.C
 	bad = map[int32]string{}
 	var run func(part []int32)
 	run = func(part []int32) {
-		err := retry(ctx, func() error { return call(ctx, part) })
+		err := Retry(ctx, func() error { return call(ctx, part) })
 		ReportProgress(ctx)
 		fatal, isFatal := errors.AsType[FatalError](err)
 		switch half := len(part) / 2; {
@@ -105,7 +105,9 @@ const (
 	maxAttempts = 12
 )
 
-func retry(ctx context.Context, attempt func() error) error {
+// Retry repeats an attempt with backoff while it times out, or returns an error of kind Retry. After about half a
+// minute, it returns such an error itself.
+func Retry(ctx context.Context, attempt func() error) error {
 	for n, pause := 1, minBackoff; ctx.Err() == nil; n, pause = n+1, min(2*pause, maxBackoff) {
 		err := attempt()
 		if !isTemporary(err) {

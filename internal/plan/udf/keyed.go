@@ -2,6 +2,7 @@ package udf
 
 import (
 	"context"
+	"iter"
 	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -15,18 +16,27 @@ import (
 type BatchHandler interface {
 	Code
 	// Advance makes some of the calls that are left in a batch, and records their effects there. Each key gets
-	// its rows in order. Its timer fires before a row with a later time, and at the end if it is before
-	// KeyedBatch.Until. A call that fails has no effect, except that its row or timer is gone.
+	// its rows in order. Its timer fires at the end if it is before KeyedBatch.Until, and also before a row with a
+	// later time in KeyedBatch.Times. A call that fails has no effect, except that its row or timer is gone.
+	// Advance repeats the calls that ask for that, as Caller.Call does.
 	Advance(context.Context, *KeyedBatch) error
 }
 
-// MaxStateBytes limits the JSON of a key's state.
-const MaxStateBytes = 1 << 20
+// Entries holds the parts of the states of a KeyedBatch that are too large to accompany each row. A key is an
+// index of KeyedBatch.States. Only the goroutine that calls Advance may use it. No method blocks.
+type Entries interface {
+	Get(key int, name string) (value string, ok bool)
+	// WithPrefix iterates over the names and values of some entries, in no order. The loop may delete the current one.
+	WithPrefix(key int, prefix string) iter.Seq2[string, string]
+	Put(key int, name, value string)
+	Delete(key int, name string)
+}
 
 // KeyedInput describes the batches of one operator. It is immutable.
 type KeyedInput struct {
 	Keys, Columns []arrow.Field
 	Results       []arrow.Field
+	TimeColumn    string        // the result that must have the time of its call; may be empty
 	LocalTime     bool          // times belong to a timestamp without a zone
 	TTL           time.Duration // a state is empty once it has had no call for this long; 0: never
 }
@@ -41,23 +51,24 @@ type KeyedBatch struct {
 	// Until is base.NoTime if no timer fires after the rows. With base.EndOfTime, a key's timer fires only once.
 	Until base.Time
 
-	States []KeyState
-	Done   int // the number of States that have no calls left
+	States  []KeyState
+	Entries Entries
+	Done    int // the number of States that have no calls left
 	// OneByOne is set by the handler, once it must find out which call is at fault.
 	OneByOne bool
 
 	Output   *vector.Builder // of Results
 	Emitters []int32         // for each row of Output, the index of its key
+	Emitted  []int64         // for each row of Output, the time of its call
 	Failures []KeyFailure
 }
 
 // KeyState is a key's part of a KeyedBatch.
 type KeyState struct {
-	Rows     []int32 // that are left
-	State    string  // a JSON object; empty if it has no members
-	Used     base.Time
-	Timer    base.Time // base.NoTime: none
-	IsCalled bool      // a call has succeeded
+	Rows  []int32   // that are left
+	State string    // a JSON object; empty if it has no members, and the key has no Entries
+	Used  base.Time // of the latest call that has succeeded
+	Timer base.Time // base.NoTime: none
 }
 
 // KeyFailure is a call that has failed.

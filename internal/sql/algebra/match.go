@@ -14,7 +14,7 @@ func (n *Node) MatchInputs() []string {
 }
 
 // selectsPartitions returns a predicate for the conditions that keep or remove whole partitions of a
-// MatchOp or a ProcessOp. Removing any other row would make its neighbors adjacent.
+// MatchOp. Removing any other row would make its neighbors adjacent.
 func (c *Columns) selectsPartitions(n *Node) func(plan.Expr) bool {
 	selectsGroups := c.selectsGroups(n.Keys)
 	// A condition on the clock would turn the input into a changelog.

@@ -165,8 +165,10 @@ func (o *optimizer) pushInto(n *Node, conditions []plan.Expr) *Node {
 		if n.Window.Kind == plan.SessionWindow {
 			below, above = partition(conditions, o.selectsGroups(n.Keys))
 		}
-	case MatchOp, ProcessOp:
+	case MatchOp:
 		below, above = partition(conditions, o.selectsPartitions(n))
+	case ProcessOp: // other results may share the operator
+		above = conditions
 	default: // a condition on the keys removes whole groups
 		above = conditions
 		if len(n.Keys) > 0 && !slices.ContainsFunc(conditions, plan.Expr.CallsExternal) {

@@ -11,12 +11,15 @@ type Process struct {
 	Function string // its name
 	ID       string // as in udf.External
 	TTL      time.Duration
+	Rows     string // the Identity.Rows of the node as it was bound
 
 	// These give columns of the input the names that the function knows. Time is zero without ORDER BY.
 	Inputs, Keys []plan.Expr
 	Time         plan.Expr
 	// Results gives the declared columns the names that the node defines.
 	Results []plan.Expr
+	// ResultTime is the one of Results that has the time of its call, or zero.
+	ResultTime plan.Expr
 }
 
 // identifyProcess returns the identity of a ProcessOp.

@@ -76,6 +76,9 @@ func timeValuesOf(nodes []*Node) timeValues {
 				times[e.Name] = true
 			}
 		}
+		if n.Op == ProcessOp && n.Process.ResultTime.Name != "" && times[n.Process.Time.Column] {
+			times[n.Process.ResultTime.Name] = true
+		}
 		if n.Op == TimeWindowOp && times[n.Window.Time] {
 			times[n.Window.Start], times[n.Window.End] = true, true
 		}

@@ -108,7 +108,11 @@ func (b *Binder) process(call *parser.TableFunction, f *Function, outer *scope) 
 		name := b.New(result.Name, result.Type)
 		outputs, p.Results = append(outputs, Output{Name: result.Name, Column: name}), append(p.Results,
 			plan.Col(result.Name).As(name))
+		if order != nil && result.Name == p.Time.Name && arrow.TypeEqual(result.Type, b.Type(p.Time.Column)) {
+			p.ResultTime = plan.Col(result.Name).As(name)
+		}
 	}
 	n := &algebra.Node{Op: algebra.ProcessOp, Inputs: []*algebra.Node{k.node}, Keys: keys, Process: p}
+	p.Rows = b.Identify(n, nil).Rows
 	return b.derived(Relation{Node: n, Outputs: outputs}, call.Name, call.Alias)
 }

@@ -33,7 +33,7 @@ func (l *lowering) withArrival(in Stream, order []plan.Order) (_ Stream, positio
 		return in, ""
 	}
 	last := order[len(order)-1]
-	isEventTime := slices.Contains(in.rowType().Time, last.Column) && !l.Builder.IsShuffled(in.node)
+	isEventTime := slices.Contains(in.rowType().Time, last.Column) && l.Builder.KeepsArrival(in.node)
 	if !isEventTime && !endsWithProcTime(in, order) {
 		return in, ""
 	}

@@ -211,7 +211,7 @@ func (l *lowering) node(n *algebra.Node, d demand) Stream {
 	case algebra.MatchOp:
 		return l.match(in, n)
 	case algebra.ProcessOp:
-		return l.process(in, n)
+		return l.process(in, n, d)
 	}
 	return l.unnest(in, n)
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/sql/algebra"
 )
 
-func (l *lowering) process(in Stream, n *algebra.Node) Stream {
+func (l *lowering) process(in Stream, n *algebra.Node, d demand) Stream {
 	p := n.Process
 	if in.err != nil {
 		return in
@@ -17,7 +17,8 @@ func (l *lowering) process(in Stream, n *algebra.Node) Stream {
 	if in.rowType().Changelog {
 		return in.failing(fmt.Errorf("the process function %s needs rows that never change, but %s", p.Function, in.cause))
 	}
-	call := &plan.ProcessCall{Function: p.ID, TTL: p.TTL}
+	call := &plan.ProcessCall{Function: p.ID, TTL: p.TTL, TimeColumn: p.ResultTime.Column}
+	call.Rows = plan.Hash(p.Rows, d.lateness) // the input waits longer for a window with a lateness
 	spec := plan.ProcessSpec{Call: call, InTimeOrder: p.Time.Name != ""}
 	if spec.InTimeOrder {
 		call.LocalTime = types.IsLocalTimestamp(l.Columns.Type(p.Time.Column))

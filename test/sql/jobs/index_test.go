@@ -175,6 +175,7 @@ func TestIndexesThatAJobCannotKeep(t *testing.T) {
 type checkedStart struct {
 	*testing.T
 	bucket objstore.Bucket
+	job    func() *sabot.Job // takes the place of the script; may be nil
 
 	builds, tasks atomic.Int64 // the commits with an index that was not ready, and the tasks of invocations
 }
@@ -207,6 +208,9 @@ func (s *checkedStart) run(script string, lanes, workers, crashAt int) {
 		return fault.Fault{After: errors.New("crashed"), Kill: true}
 	})
 	job := func() *sabot.Job { return sqljob.Parse("shop.sql", script, nil, postgres.Connector()) }
+	if s.job != nil {
+		job = s.job
+	}
 	o := run.Options{Store: faulty, Lanes: lanes, Partitions: 8, Rate: 200, Checkpoint: 400 * time.Millisecond,
 		TakeOver: true, Abort: abort}
 	var err error

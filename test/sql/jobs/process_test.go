@@ -2,6 +2,7 @@ package jobs_test
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -9,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/internal/sql/session"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/objstore/mem"
@@ -20,7 +22,7 @@ const timedRows = `set max_bad = '100%';
 	create table t (k int, at timestamp, v int, watermark for at as at - interval '30 seconds')
 	with (connector = 'file', url = 't*.csv', watch = '20ms');`
 
-// reminders adds up values, and reports the sum three times after each pause. Some values make it fail late.
+// reminders folds values in their order, and reports the result three times after each pause. Some values make it fail late.
 const reminders = `create function f(table) returns table (at timestamp, total int) language python with (ttl = '45s') as $$
 	from datetime import timedelta
 	def f(key, row):
@@ -30,7 +32,7 @@ const reminders = `create function f(table) returns table (at timestamp, total i
 			if key.state["left"] > 0:
 				key.timer = key.now + timedelta(seconds=7)
 			return
-		key.state.update(total=key.state.get("total", 0) + row.v, left=3)
+		key.state.update(total=(key.state.get("total", 0) * 3 + row.v) % 1000, left=3)
 		key.timer = row.at + timedelta(seconds=10)
 		if row.v % 5 == 0:
 			yield (row.at, "x" if row.v == 5 else 1 // row.v)
@@ -69,7 +71,7 @@ func modelReminders(k int, rows []timedRow, end int) (out []string) {
 			continue
 		}
 		begin(r.second)
-		total, left, timer = total+r.v, 3, r.second+10
+		total, left, timer = (total*3+r.v)%1000, 3, r.second+10
 		if r.v%5 == 0 {
 			out = append(out, fmt.Sprintf("%d,%s,0", k, secondText(r.second)))
 		}
@@ -81,24 +83,73 @@ func modelReminders(k int, rows []timedRow, end int) (out []string) {
 // Rows arrive out of order. The job crashes, and changes its lanes and workers.
 func TestProcessFunctionEqualsItsModel(t *testing.T) {
 	tier.Integration(t)
-	t.Run("def", func(t *testing.T) { checkReminders(t, reminders) })
+	t.Run("def", func(t *testing.T) { checkReminders(t, reminders, nil) })
+	t.Run("Go", func(t *testing.T) { checkReminders(t, "", remindersInGo) })
 	// The calls of different keys overlap, and end in a random order.
 	concurrent := strings.NewReplacer("ttl = '45s'", "ttl = '45s', concurrency = 5",
 		"def f(key, row):", "import asyncio, random\n\tasync def f(key, row):\n\t\tawait asyncio.sleep(random.random() / 999)")
-	t.Run("async def", func(t *testing.T) { checkReminders(t, concurrent.Replace(reminders)) })
+	t.Run("async def", func(t *testing.T) { checkReminders(t, concurrent.Replace(reminders), nil) })
 }
 
-func checkReminders(t *testing.T, reminders string) {
+// remindersInGo is the job of checkReminders.
+func remindersInGo() *sabot.Job {
+	type input struct{ V int32 }
+	type output struct {
+		K     int32
+		At    time.Time
+		Total int32
+	}
+	type counts struct{ Total, Left int32 }
+	remind := func(p *sabot.Proc[int32, input, output]) {
+		state, next := sabot.NewValue[counts](p, "state", sabot.TTL(45*time.Second)), sabot.NewValue[time.Time](p, "next")
+		var timer *sabot.Timer
+		timer = p.Timer("timer", sabot.ByEventTime, func(at time.Time) error {
+			c, _ := state.Get()
+			p.Emit(output{p.Key(), at, c.Total})
+			if c.Left--; c.Left > 0 {
+				next.Put(at.Add(7 * time.Second))
+				timer.Set(at.Add(7 * time.Second))
+			}
+			state.Put(c)
+			return nil
+		})
+		p.OnRow(func(row input) error {
+			c, _ := state.Get()
+			state.Put(counts{(c.Total*3 + row.V) % 1000, 3})
+			if at, ok := next.Get(); ok {
+				timer.Cancel(at)
+			}
+			next.Put(p.Now().Add(10 * time.Second))
+			timer.Set(p.Now().Add(10 * time.Second))
+			if row.V%5 == 0 {
+				p.Emit(output{p.Key(), p.Now(), 0})
+			}
+			if row.V == 0 || row.V == 5 {
+				return errors.New("the call must leave nothing behind")
+			}
+			return nil
+		})
+	}
+	job := sabot.NewJob("shop")
+	script := sqljob.New(job)
+	script.Exec("in.sql", timedRows+outTable)
+	script.Table("reminded", sabot.Process(script.Query("rows", "select * from t").KeyBy("k"), "remind", remind, sabot.InTimeOrder()))
+	script.Exec("out.sql", "insert into out select k, at::timestamp, total from reminded")
+	return job
+}
+
+// checkReminders runs a function in SQL, or else a job in Go.
+func checkReminders(t *testing.T, reminders string, job func() *sabot.Job) {
 	t.Chdir(t.TempDir())
 	const keys, files, span = 12, 4, 300
 	const call = "select * from f(table t partition by k order by at)"
-	s, r := &checkedStart{T: t, bucket: mem.New()}, rand.New(rand.NewPCG(1, 2))
+	s, r := &checkedStart{T: t, bucket: mem.New(), job: job}, rand.New(rand.NewPCG(1, 2))
 	byKey := make([][]timedRow, keys)
 	for file := range files {
 		text := "k,at,v\n"
 		for second := file * span; second < (file+1)*span; second += 20 {
-			for _, offset := range r.Perm(20)[:4] {
-				row := timedRow{r.IntN(keys), second + offset, r.IntN(21)}
+			for range 4 { // a tenth of these rows tie
+				row := timedRow{r.IntN(1 + r.IntN(keys)), second + r.IntN(2)*10, r.IntN(21)}
 				byKey[row.k] = append(byKey[row.k], row)
 				text += fmt.Sprintf("%d,%s,%d\n", row.k, secondText(row.second), row.v)
 			}
@@ -113,7 +164,7 @@ func checkReminders(t *testing.T, reminders string) {
 	}
 	var want []string
 	for k, rows := range byKey {
-		slices.SortFunc(rows, func(a, b timedRow) int { return cmp.Compare(a.second, b.second) })
+		slices.SortStableFunc(rows, func(a, b timedRow) int { return cmp.Compare(a.second, b.second) })
 		for _, line := range modelReminders(k, rows, 2*files*span) {
 			want = append(want, line+"\n")
 		}
@@ -122,7 +173,10 @@ func checkReminders(t *testing.T, reminders string) {
 	if got := answer(t, "select * from 'out/*.parquet'"); !slices.Equal(got, want) {
 		t.Errorf("the sink has\n%q, want\n%q", got, want)
 	}
-	once := reminders + "create table t as select k::int, at::timestamp, v::int from 't*.csv' where k >= 0 and v not in (0, 5);"
+	if job != nil {
+		return
+	}
+	once := reminders + "create view t as select k::int, at::timestamp, v::int from 't*.csv' where k >= 0 and v not in (0, 5);"
 	if got := answer(t, once+call); !slices.Equal(got, want) {
 		t.Errorf("a query that runs once gives\n%q, want\n%q", got, want)
 	}
@@ -143,21 +197,26 @@ func TestProcessFunctionCalls(t *testing.T) {
 		{`return [[key.i]]`, "table t partition by state, i order by at", "state,i,x\na,1,1\na,2,2"},
 		{`key.state['n'] = key.state.get('n', 0) + 1; yield [key.state['n']]`, "table (select 1 one from t)", "x\n1\n2"},
 		{`yield [repr(row)]`, "table (select from t)", "Row()\nRow()"},
-		{`key.state['1'] = (key.state.get('1'),); yield [repr(key.state['1'])]`, ordered, "([None],)"},
+		{`key.state['1'] = (key.state.get('1'),); yield [repr(key.state['1'])]`, ordered, "((None,),)"},
 		{`yield from [[i] for i in range(20000 * (row.i - 1))]`, ordered, "a,19999"},
 		{"if row: key.timer = row.at\n\telse: yield [key.input_ended]", ordered, "a,False\na,True"},
 		{`import multiprocessing as m; yield m.get_context("fork").Pool(1).map(abs, [-7])`, ordered, "a,7"},
+		{`yield [key.state.setdefault('first', row)['the day']]`, ordered, "a,2001-02-03\na,2001-02-03"},
+		{`key.state = {row.i: row.d, **key.state}; yield [key.state.get(1.0)]`, ordered, "a,1.5\na,1.5"},
+		{`key.map('m')['big'] = key.map('m').get('big', '') + 'x' * 2**20; yield [len(key.map('m')['big'])]`, ordered,
+			"a,1048576\na,2097152"},
 		{"async def f(key, row): yield [row.i]", ordered, "a,1\na,2"},
 		{"async def f(key, row): return [[row.i]]", ordered, "a,1\na,2"},
 
-		{`key.state['a'] = [{row.i: 1}]; yield [1]`, ordered, "must be strings, unlike 1"},
 		{`yield [b'ab']`, ordered, "a value of type bytes is no text"},
 		{`yield [1 / 0]`, ordered, "ZeroDivisionError: division by zero\n  File \"<f>\", line 2"},
 		{`yield {'y': 1}`, ordered, "lacks the column 'x'\n  File \"<f>\", line 2"},
 		{`yield 1`, ordered, "a row must be a dict with the columns x, not 1"},
 		{`return {'x': 1}`, ordered, "must yield its rows"},
-		{`key.state['at'] = row.at; yield [1]`, ordered, "only JSON values, not datetime: store its isoformat()"},
-		{`key.state['big'] = 'x' * 2**20; yield [1]`, ordered, "the limit is 1048576"},
+		{`key.state['a'] = [print]; yield [1]`, ordered, "cannot hold a value of type builtin_function_or_method"},
+		{`key.state[[]] = 1; yield [1]`, ordered, "unhashable"},
+		{`key.map('a')[1] = 1; yield [len(key.list('a'))]`, ordered, "'a' is a map of this key"},
+		{`yield [key.list('a').popleft()]`, ordered, "has 0 elements"},
 		{`key.timer = 5; yield [1]`, ordered, "must be a datetime or None"},
 		{`key.timer = key.now.replace(tzinfo=None); yield [1]`, ordered, "needs a datetime with a time zone"},
 		{"async def f(key, row): yield {'y': 1}", ordered, "lacks the column 'x'\n  File \"<f>\", line 2"},

@@ -5,7 +5,7 @@ import inspect
 import time
 
 from .coroutines import is_awaitable, resolved, result_of, run_concurrently
-from .usercode import SLICE_SECONDS, describe, load_handler, plpy
+from .usercode import SLICE_SECONDS, describe, is_retry, load_handler, plpy
 from .values import decoder, encoder, nullable
 
 GD = {}
@@ -111,17 +111,20 @@ class Runner:
                     value = result_of(value)
                 results.append(None if value is None else encode(value))
             except (Exception, SystemExit) as e:
-                results.append({"error": describe(e)})
+                results.append({"error": describe(e), "retry": is_retry(e)})
+                if is_retry(e):  # the next calls would probably fail too
+                    break
             if now() > deadline:
                 break
         return results
 
     def call_concurrently(self, rows, concurrency, deadline):
         """Starts the calls in the order of their rows, so the results cover the first rows without a gap."""
-        results = []
+        results, is_failing = [], False
 
         async def worker():
-            while not results or time.monotonic() <= deadline:
+            nonlocal is_failing
+            while not results or (time.monotonic() <= deadline and not is_failing):
                 row = next(rows, None)
                 if row is None:
                     return
@@ -131,7 +134,8 @@ class Runner:
                     value = await resolved(self.code(*row))
                     results[at] = None if value is None else self.encode(value)
                 except (Exception, SystemExit) as e:
-                    results[at] = {"error": describe(e)}
+                    results[at] = {"error": describe(e), "retry": is_retry(e)}
+                    is_failing = is_failing or is_retry(e)
 
         run_concurrently(worker, concurrency)
         return results

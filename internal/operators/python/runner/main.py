@@ -9,6 +9,7 @@ import signal
 import sys
 import threading
 
+from . import questions
 from .usercode import describe, plpy, provide_retry
 
 REQUESTS, RESPONSES, TRACEBACKS = 3, 4, 5  # descriptors
@@ -47,6 +48,7 @@ def serve(requests):
     sys.modules["plpy"] = plpy
     provide_retry()
     runners, responses = {}, open(RESPONSES, "wb")
+    questions.connect(requests, responses)
     for line in requests:
         request = json.loads(line.decode(errors="replace"))
         if "kind" in request:

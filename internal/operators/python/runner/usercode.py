@@ -35,6 +35,11 @@ def provide_retry():
         sys.modules["sabot_stream"] = module
 
 
+def is_retry(error):
+    """Reports whether the user's code asks for its call to be repeated."""
+    return isinstance(error, getattr(sys.modules.get("sabot_stream"), "Retry", ()))
+
+
 def load_handler(handler):
     """Returns the object that a Handler of handler.go names."""
     module, _, attribute = handler["name"].partition(":")

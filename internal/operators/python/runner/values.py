@@ -1,6 +1,9 @@
 """Converts values between JSON and Python, by the shapes of values.go."""
 
+import collections
+import functools
 import json
+from collections.abc import Mapping, Sequence
 from datetime import datetime, timedelta, timezone
 from decimal import Decimal
 from types import CoroutineType
@@ -57,13 +60,38 @@ def row_decoder(shape):
     return convert
 
 
+class BaseRow(tuple):
+    """A tuple with an attribute and an item for each name in _fields, which need not be an identifier."""
+
+    __slots__ = ()
+
+    def __repr__(self):
+        return f"Row({', '.join(f'{n}={v!r}' for n, v in zip(self._fields, self))})"
+
+    def _asdict(self):
+        return dict(zip(self._fields, self))
+
+
+@functools.lru_cache(maxsize=None)
+def row_class(*names):
+    fields = collections.namedtuple("Row", [f"f{i}" for i in range(len(names))])
+    index = {name: i for i, name in enumerate(names)}
+    members = {name: getattr(fields, f"f{i}") for name, i in index.items() if not name.startswith("__")}
+    members.update(
+        __slots__=(),
+        __getitem__=lambda row, at: tuple.__getitem__(row, index[at] if isinstance(at, str) else at),
+        _fields=names,
+    )
+    return type("Row", (BaseRow,), members)
+
+
 def to_json(v):
     """Like json.dumps, but keeps the digits of a Decimal."""
     if isinstance(v, Decimal):
         return str(v)
-    if isinstance(v, dict):
+    if isinstance(v, Mapping):
         return "{" + ", ".join(json.dumps(to_text(k)) + ": " + to_json(e) for k, e in v.items()) + "}"
-    if isinstance(v, (list, tuple)):
+    if isinstance(v, Sequence) and not isinstance(v, (str, *BYTES)):
         return "[" + ", ".join(map(to_json, v)) + "]"
     return json.dumps(to_text(v) if isinstance(v, str) else v, allow_nan=False)
 
@@ -108,7 +136,7 @@ def refusing(wrong_types, kind, convert):
 
 BYTES = (bytes, bytearray, memoryview)
 # The types that PL/Python converts, although the result is hardly ever what was meant.
-WRONG_TYPES = {"bool": (str, *BYTES, list, tuple, dict), "list": (str, *BYTES, dict), "text": BYTES}
+WRONG_TYPES = {"bool": (Sequence, Mapping), "list": (str, *BYTES, Mapping), "text": BYTES}
 
 
 def encoder(shape, is_strict=False):

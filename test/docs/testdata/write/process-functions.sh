@@ -10,3 +10,18 @@ unpaid() {
 	END
 	take | python3 -
 }
+
+state() {
+	expect query "$(take)" <<-'END'
+		id
+		1
+		2
+	END
+}
+
+balances() {
+	take >bank.sql
+	take >commands.sh
+	bash -e commands.sh >printed.txt
+	expect tail -n 2 printed.txt <<<"$(take)"
+}

@@ -1,0 +1,125 @@
+"""Converts the values and the keys of a state to JSON, and back.
+
+A value that JSON lacks is an object with one member, such as {"$date": "2026-03-01"}. Unlike pickle, that runs no
+code when it is read, does not depend on the user's classes, and can be shown by sabot state.
+"""
+
+import json
+import math
+from collections import deque
+from collections.abc import Mapping
+from datetime import date, datetime, time, timedelta, timezone
+from decimal import Decimal
+from types import CoroutineType
+from uuid import UUID
+
+from .values import BYTES, BaseRow, row_class, unawaited
+
+PLAIN = frozenset((type(None), bool, int, str))
+
+dump = json.JSONEncoder(separators=(",", ":")).encode
+
+
+def pack_datetime(v):
+    zone = getattr(v.tzinfo, "key", None)  # of a ZoneInfo, whose offset changes
+    return f"{v.isoformat()} {zone}" if zone else v.isoformat()
+
+
+def unpack_datetime(text):
+    instant, _, zone = text.partition(" ")
+    if not zone:
+        return datetime.fromisoformat(instant)
+    from zoneinfo import ZoneInfo  # which Python 3.8 lacks
+
+    return datetime.fromisoformat(instant).astimezone(ZoneInfo(zone))
+
+
+def pack_all(values):
+    return [v if type(v) in PLAIN else pack(v) for v in values]
+
+
+def unpack_all(values):
+    return [v if type(v) in PLAIN else unpack(v) for v in values]
+
+
+def pack_set(values):
+    return sorted(pack_all(values), key=dump)  # so that equal sets have one name
+
+
+# The types, the tag and the two conversions. A subclass precedes its base.
+TAGGED = [
+    (datetime, "$datetime", pack_datetime, unpack_datetime),
+    (date, "$date", date.isoformat, date.fromisoformat),
+    (time, "$time", time.isoformat, time.fromisoformat),
+    (timedelta, "$timedelta", lambda v: [v.days, v.seconds, v.microseconds], lambda v: timedelta(*v)),
+    (Decimal, "$decimal", str, Decimal),
+    (float, "$float", float.__repr__, float),
+    (BYTES, "$bytes", lambda v: v.hex(), bytes.fromhex),
+    (UUID, "$uuid", str, UUID),
+    (BaseRow, "$row", lambda v: [list(v._fields), pack_all(v)], lambda v: row_class(*v[0])(unpack_all(v[1]))),
+    (tuple, "$tuple", pack_all, lambda v: tuple(unpack_all(v))),
+    (set, "$set", pack_set, lambda v: set(unpack_all(v))),
+    (frozenset, "$frozenset", pack_set, lambda v: frozenset(unpack_all(v))),
+    (deque, "$deque", lambda v: [pack_all(v), v.maxlen], lambda v: deque(unpack_all(v[0]), v[1])),
+    (Mapping, "$dict", lambda v: [pack_all(pair) for pair in v.items()], lambda v: dict(map(unpack_all, v))),
+]
+UNPACKERS = {tag: convert for _, tag, _, convert in TAGGED}
+
+
+def pack(v):
+    """Returns a JSON value that shares nothing mutable with v. An instance of a subclass becomes one of its base."""
+    kind = type(v)
+    if kind in PLAIN or (kind is float and math.isfinite(v)):
+        return v
+    if isinstance(v, list):
+        return pack_all(v)
+    if kind is dict and all(type(name) is str and name[:1] != "$" for name in v):
+        return dict(zip(v, pack_all(v.values())))
+    for kinds, tag, convert, _ in TAGGED:
+        if isinstance(v, kinds):
+            return {tag: convert(v)}
+    if isinstance(v, str):  # such as a member of an enumeration
+        return str.__str__(v)
+    if isinstance(v, int):
+        return int(v)
+    if kind is CoroutineType:
+        raise unawaited(v)
+    raise TypeError(f"a state cannot hold a value of type {kind.__name__}: store its fields in a dict")
+
+
+def unpack(v):
+    if type(v) is list:
+        return unpack_all(v)
+    if type(v) is not dict:
+        return v
+    if len(v) == 1:
+        for tag, content in v.items():
+            if tag in UNPACKERS:
+                return UNPACKERS[tag](content)
+    return dict(zip(v, unpack_all(v.values())))
+
+
+def canonical(key):
+    """Returns one representative of the keys that are equal, such as 1 for 1.0."""
+    if isinstance(key, (float, Decimal)) and math.isfinite(key):
+        if key == int(key):
+            return int(key)
+        return float(key) if isinstance(key, float) else Decimal(f"{key:f}".rstrip("0"))
+    if isinstance(key, datetime) and key.tzinfo is not None:
+        return key.astimezone(timezone.utc)
+    if isinstance(key, tuple):
+        return tuple(map(canonical, key))
+    return key
+
+
+def name_of(key):
+    """Returns the name of the entry for a key of a map. It is the key itself, or else $ and a JSON value."""
+    if type(key) is int:
+        return f"${key}"
+    hash(key)  # fails as it would for a dict
+    packed = pack(canonical(key))
+    return packed if type(packed) is str and packed[:1] != "$" else "$" + dump(packed)
+
+
+def key_of(name):
+    return unpack(json.loads(name[1:])) if name[:1] == "$" else name

@@ -1,0 +1,204 @@
+package jobs_test
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/sabot-stream/sabot/internal/sql/session"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
+	"github.com/sabot-stream/sabot/objstore/mem"
+	"github.com/sabot-stream/sabot/view"
+)
+
+// Collections outgrow the document of their key, shrink and expire, while calls fail and the job crashes.
+func TestStateOfAProcessFunctionEqualsPlainPython(t *testing.T) {
+	tier.Integration(t)
+	module, err := filepath.Abs("testdata/randomagent.py")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Setenv("PYTHONPATH", filepath.Dir(module))
+	t.Setenv("PYTHONDONTWRITEBYTECODE", "1")
+	t.Chdir(t.TempDir())
+	const script = timedRows + outTable + `create function f(table) returns table (at timestamp, seen text)
+		language python with (handler = 'randomagent:agent', ttl = '150s');
+		insert into out select * from f(table t partition by k order by at)`
+	const files, span = 3, 1000
+	s, r := &checkedStart{T: t, bucket: mem.New()}, rand.New(rand.NewPCG(3, 4))
+	arguments := []string{module}
+	for file := range files {
+		text := "k,at,v\n"
+		for second := file * span; second < (file+1)*span; second += 20 {
+			for range 3 {
+				text += fmt.Sprintf("%d,%s,%d\n", r.IntN(1+r.IntN(5)), secondText(second+r.IntN(2)*10), r.Int32())
+			}
+		}
+		if file == files-1 {
+			if storedEntries(t, s) == 0 {
+				t.Error("no collection has outgrown the document of its key")
+			}
+			text += fmt.Sprintf("-1,%s,1\n", secondText(2*files*span))
+		}
+		arguments = append(arguments, fmt.Sprintf("t%d.csv", file))
+		write(t, arguments[file+1], text)
+		s.run(script, 1+r.IntN(3), 1, 2+r.IntN(2))
+		s.run(script, 1+r.IntN(3), 1+file%2, 0)
+	}
+	printed, err := exec.Command("python3", arguments...).Output()
+	if err != nil {
+		t.Fatal(err)
+	}
+	want := slices.Sorted(strings.Lines("k,at,seen\n" + string(printed)))
+	if got := answer(t, "select * from 'out/*.parquet'"); !slices.Equal(got, want) {
+		t.Errorf("the sink has\n%q, want\n%q", got, want)
+	}
+	if n := storedEntries(t, s); n > 0 {
+		t.Errorf("%d entries have outlived their TTL", n)
+	}
+}
+
+// storedEntries counts the entries of maps and lists that the last commit stores separately.
+func storedEntries(t *testing.T, s *checkedStart) (n int64) {
+	t.Helper()
+	state, err := view.Open(t.Context(), s.bucket, "shop")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer state.Close()
+	for _, table := range state.Tables() {
+		if !strings.HasSuffix(table.Name, ".entries") {
+			continue
+		}
+		for rows, err := range state.Batches(t.Context(), table.Name) {
+			if err != nil {
+				t.Fatal(err)
+			}
+			n += rows.NumRows()
+		}
+	}
+	return n
+}
+
+// Each key looks up the value of its row, and one constant, in a large map. A runner fetches such entries ahead.
+func TestLargeMapsOfManyKeys(t *testing.T) {
+	tier.Integration(t)
+	const script = `create function f(table) returns table (known boolean, calls int) language python as $$
+		seen = key.map("seen")
+		if not seen:
+			seen.update(dict.fromkeys(range(100)), calls=0)
+		seen["calls"] += 1
+		yield row.v in seen, seen["calls"]
+		seen[row.v] = None
+		$$;
+		select count(*) filter (where not known) as new, max(calls) as calls from f(
+			table (select i % 30 as k, i / 30 % 200 as v from generate_series(0, 11999) i) partition by k)`
+	if got := answer(t, script); got[0] != "3000,400\n" {
+		t.Errorf("got %q, want 3000 new values and 400 calls for each key", got)
+	}
+}
+
+const echo = `create function echo(table) returns table (at timestamp, v int) language python as $$
+	with open("calls", "a") as calls:
+		calls.write(".")
+	yield {"v": row.v}
+	yield {"v": row.v - 1}
+$$;`
+
+// Rows with one time keep the order of the input, and then the order in which they were yielded.
+func TestProcessFunctionsCompose(t *testing.T) {
+	tier.Integration(t)
+	t.Chdir(t.TempDir())
+	const script = timedRows + echo + `
+		create function trace(table) returns table (path text) language python as $$
+			key.list("path").append(str(row.v))
+			if len(key.list("path")) == 6:
+				yield [">".join(key.list("path"))]
+		$$;
+		create view echoed as select * from echo(table t partition by k order by at);
+		create materialized view traced as select * from trace(table echoed order by at);
+		create materialized view lagged as select v, lag(v) over (partition by k order by at) as before from echoed;
+		create materialized view counted with (emit = 'final') as select count(*) as n
+			from tumble(echoed, interval '1 minute') where k = 1 group by window_start;`
+	write(t, "t1.csv", "k,at,v\n1,2001-01-01 10:00,5\n1,2001-01-01 10:00,9\n")
+	play(t, script)
+	write(t, "t2.csv", "k,at,v\n1,2001-01-01 10:00,2\n2,2001-01-01 11:00,1\n")
+	play(t, script)
+	expect(t, "traced", "path", "5>4>9>8>2>1")
+	expect(t, "lagged", "v before", "1,2 2,8 4,5 5,null 8,9 9,4")
+	expect(t, "counted", "n", "6")
+	if calls, err := os.ReadFile("calls"); len(calls) != 3 {
+		t.Errorf("three rows have caused %d calls: %v", len(calls), err)
+	}
+}
+
+// The readers come and go, and the function keeps its state and its single operator.
+func TestEditsOfTheReadersOfAProcessFunction(t *testing.T) {
+	tier.Integration(t)
+	t.Chdir(t.TempDir())
+	const agent = timedRows + outTable + `create function f(table) returns table (n int) language python as $$
+		with open("calls", "a") as calls:
+			calls.write(".")
+		key.state["n"] = key.state.get("n", 0) + 1
+		yield key.state
+		$$; create view a as select * from f(table t partition by k);`
+	const first, last = "create materialized view first as select max(n) n from a;", "create materialized view last as " +
+		"select sum(n) n from f(table t partition by k) where k = 1;"
+	for i, readers := range []string{
+		first + "insert into out select n from a;" + last,
+		first + "insert into out select n from a;" + last,
+		first + "insert into out select n from a where n > 0;" + last,
+		last + "insert into out select n from a where n > 0;",
+		last,
+	} {
+		write(t, fmt.Sprintf("t%d.csv", i), fmt.Sprintf("k,at,v\n1,2001-01-01,%d\n", i))
+		play(t, agent+readers)
+		expect(t, "last", "n", fmt.Sprint((i+1)*(i+2)/2))
+		if calls, err := os.ReadFile("calls"); len(calls) != i+1 {
+			t.Fatalf("%d rows have caused %d calls: %v", i+1, len(calls), err)
+		}
+	}
+	if got := strings.Join(answer(t, "select * from 'out/*.parquet'"), ""); got != "1\n2\n3\n4\nn\n" {
+		t.Errorf("the sink has %q", got)
+	}
+}
+
+// Every third value fails twice, after the call has changed its state.
+func TestRetryRepeatsTheCall(t *testing.T) {
+	tier.Integration(t)
+	db := session.Open(session.Options{})
+	defer db.Close()
+	sess := db.Session()
+	const flaky = `
+import collections, sabot_stream
+attempts = collections.Counter()
+def attempt(i):
+	attempts[i] += 1
+	if i % 3 == 0 and attempts[i] <= 2:
+		raise sabot_stream.Retry("the service is restarting")
+`
+	for _, c := range []struct{ signature, code, query, want string }{
+		{"(i int) returns int", "async def f(i):\n\tattempt(i)\n\treturn -i",
+			"select string_agg(f(i)::text, ' ' order by i) from generate_series(1, 7) i", "-1 -2 -3 -4 -5 -6 -7"},
+		{"(table) returns table (n int)", `async def f(key, row):
+	key.state["n"] = key.state.get("n", 0) + 1
+	key.timer = row and row.at
+	yield key.state
+	attempt(row.i if row else 0)`,
+			`select string_agg(n::text, ' ' order by k, n) from f(table (select i, i % 2 as k, timestamp '2001-01-01' as at
+				from generate_series(1, 5) i) partition by k order by at)`, "1 2 3 1 2 3 4"},
+	} {
+		for _, concurrency := range []int{1, 4} {
+			script := fmt.Sprintf("drop function if exists f; create function f%s language python with (concurrency = %d) "+
+				"as $$%s%s\n$$; %s", c.signature, concurrency, flaky, c.code, c.query)
+			if got := runOnce(t, sess, script); !strings.Contains(got, c.want) {
+				t.Errorf("f%s with a concurrency of %d gives %q, want %q", c.signature, concurrency, got, c.want)
+			}
+		}
+	}
+}
