@@ -233,6 +233,7 @@ func (f *applier) applyOutputs() {
 		open[id] = o
 		return published[id]
 	})
+	f.applyFailedOutputs()
 	// An output can span many snapshots. It keeps the layout in which it was opened, because
 	// Publishable orders the outputs of an ordered sink by layout.
 	for _, ro := range f.r.Outputs {

@@ -3,6 +3,7 @@ package checkpoint
 import (
 	"cmp"
 	"slices"
+	"strings"
 
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 )
@@ -29,9 +30,16 @@ type ResultSummary struct {
 // SummarizeResult describes a result of a manifest.
 func SummarizeResult(manifest *pb.Manifest, r *pb.Result) ResultSummary {
 	s := ResultSummary{Kind: KindOfResult(r), Name: r.Name, State: ResultServing, Progress: DescribeWait(manifest, r)}
+	var failure *pb.OutputFailure
+	if r.Sink && r.Mirror == "" {
+		failure = FailedSinks(manifest)[r.Operator]
+	}
 	switch {
 	case hasFailed(r):
 		s.State, s.Reason = ResultFailed, FailureReason(r)
+	case failure != nil:
+		s.State = ResultFailed
+		s.Reason, _, _ = strings.Cut(failure.Error, "\n")
 	case s.Progress != "":
 		s.State = ResultBuilding
 	}

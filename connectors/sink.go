@@ -23,7 +23,7 @@ type Sink interface {
 	// Publish makes one output visible. Every retry has the same ID and the same rows, so an
 	// implementation that ignores IDs that it has seen delivers exactly once. Each output is published
 	// from one goroutine, but several outputs may be published concurrently. Errors are retried with
-	// backoff, as Retries decides: mark transient errors with the kind Retry, or the job stops after Patience.
+	// backoff, as Retries decides: mark transient errors with the kind Retry, or the sink fails after Patience.
 	Publish(context.Context, Output) error
 }
 

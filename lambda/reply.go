@@ -30,7 +30,7 @@ type Reply struct {
 	FailingRows     int64 `json:"failing_rows"`               // current rows of changelogs on which an operator fails
 	TablesFollowing int   `json:"tables_following,omitempty"` // mirrored tables whose copy is complete
 	TablesCopying   int   `json:"tables_copying,omitempty"`
-	// FailedResults counts the views, sinks and mirrored tables that the job has set aside.
+	// FailedResults counts the views, sinks and mirrored tables that the job continues without.
 	// Warnings has the reasons.
 	FailedResults int `json:"failed_results,omitempty"`
 	// DamagedObjects counts the objects that were missing or truncated when they were last verified.

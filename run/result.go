@@ -67,7 +67,7 @@ type Result struct {
 	// and the first few tables that are set aside.
 	InputWarnings []string
 	FilesSetAside int // input files that are currently skipped as unreadable
-	// FailedResults has the reason for each view, sink or mirrored table that the job has set aside,
+	// FailedResults has the reason for each view, sink or mirrored table that the job continues without,
 	// by its name.
 	FailedResults map[string]string
 	failures      []string // their warnings
@@ -153,11 +153,15 @@ func summarize(manifest *pb.Manifest) Result {
 	r.InputWarnings, r.FilesSetAside = checkpoint.InputWarnings(manifest), checkpoint.FilesSetAside(manifest)
 	r.DamagedObjects, r.damage = manifest.Damage.GetObjects(), checkpoint.DamageWarning(manifest)
 	r.failures = checkpoint.FailureWarnings(checkpoint.FailedResults(manifest))
+	r.failures = append(r.failures, checkpoint.SinkWarnings(manifest)...)
+	if checkpoint.IsDegraded(manifest) {
+		r.FailedResults = map[string]string{}
+	}
 	for _, failed := range checkpoint.FailedResults(manifest) {
-		if r.FailedResults == nil {
-			r.FailedResults = map[string]string{}
-		}
 		r.FailedResults[failed.Name] = checkpoint.FailureReason(failed)
+	}
+	for sink, failure := range checkpoint.FailedSinks(manifest) {
+		r.FailedResults[checkpoint.LabelOf(manifest, sink)], _, _ = strings.Cut(failure.Error, "\n")
 	}
 	// Zero means unset, and must map to the zero time rather than to 1970.
 	if manifest.CommittedUs != 0 {

@@ -21,6 +21,7 @@
 //	{"call": "committed", "split", "position"}       ->  {}
 //	{"call": "write", "output", "shape", "rows"}     ->  {}
 //	{"call": "write", "output", "arrow"}             ->  {}
+//	{"call": "refuse", and rows as for write}        ->  {"problems": {index: reason, ...}}
 //
 // Any response may be {"error", "transient"} instead. The child has then dropped its instance of
 // the handler, and the next request creates another.

@@ -169,3 +169,24 @@ func TestAWriteThatYieldsIsAnError(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+func TestARowThatTheHandlerRefuses(t *testing.T) {
+	w := newJob(t, `create table src (n int) with (connector = 'file', url = 'DIR/in', watch = '1s');
+		create table dst with (connector = 'python', handler = 'handlers:Picky', args.folder = 'DIR/out');
+		insert into dst select * from src;
+		create materialized view v as select count(*) from src`)
+	w.MaxBad = "10%"
+	w.Put("policy", "")
+	w.Put("in/1.csv", "n\n1\n-2\n3\n")
+	w.Expect("run --until-idle", 2, `The sink "dst" cannot publish`, "no, thanks", "refuse(self, row)")
+	wantRows(t, w, "table j.v", "3")
+
+	w.Put("policy", "refuse")
+	w.Expect("run --until-idle", 0)
+	w.WantOutput(`{"n":1}`, `{"n":3}`)
+	w.Expect("dead-letters ls", 0, "it is negative")
+
+	w.Put("policy", "accept")
+	w.Expect("dead-letters replay", 0, "Replayed 1 record")
+	w.WantOutput(`{"n":-2}`, `{"n":1}`, `{"n":3}`)
+}

@@ -74,7 +74,7 @@ func (d *declaration) decodeSource(v option.Value) connectors.Source {
 }
 
 func (d *declaration) decodeSink(v option.Value) option.Sink {
-	s := &sink{turn: make(chan struct{}, 1)}
+	s := &sink{memory: make(chan struct{}, 1), turn: make(chan struct{}, 1)}
 	s.handler = d.decode(v, option.Fields{
 		// The columns by which rows replace and delete one another. Defaults to the primary key.
 		"key": &s.key,

@@ -3,6 +3,7 @@ package python
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
@@ -18,8 +19,9 @@ type sink struct {
 	key        []string
 	takesArrow bool
 
-	turn  chan struct{} // a lock on child
-	child *child
+	memory chan struct{} // a lock that lets only one output be in memory
+	turn   chan struct{} // a lock on child
+	child  *child
 }
 
 // mergeRows bounds the backlog that one call gets, which must fit into its timeout.
@@ -70,23 +72,75 @@ func (s *sink) Inspect(ctx context.Context, req connectors.InspectRequest) (conn
 	return connectors.Inspection{}, c.load(ctx)
 }
 
-// Refused implements connectors.Refuser.
-func (s *sink) Refused(_ context.Context, rows arrow.RecordBatch) ([]connectors.Refusal, error) {
+// Refused implements connectors.Refuser. It refuses the rows that Python cannot hold, and those for
+// which the handler's method refuse returns a reason.
+func (s *sink) Refused(ctx context.Context, rows arrow.RecordBatch) ([]connectors.Refusal, error) {
+	var refused []connectors.Refusal
 	if s.takesArrow {
-		return conform.Refused(rows, nil), nil
+		refused = conform.Refused(rows, nil)
+	} else {
+		refused = refuseTimes(rows)
 	}
-	return refuseTimes(rows), nil
+	select {
+	case s.turn <- struct{}{}:
+		defer func() { <-s.turn }()
+	case <-ctx.Done():
+		return nil, context.Cause(ctx)
+	}
+	// The answer is not cached, because the next interpreter may load a corrected module.
+	has, err := s.child.call(ctx, request{Call: "methods"})
+	if err != nil || !slices.Contains(has.Methods, "refuse") {
+		return refused, err
+	}
+	var all []connectors.Refusal
+	from := 0
+	for _, next := range refused {
+		between, err := s.ask(ctx, rows, from, next.Row)
+		if err != nil {
+			return nil, err
+		}
+		all = append(append(all, between...), next)
+		from = next.Row + 1
+	}
+	rest, err := s.ask(ctx, rows, from, int(rows.NumRows()))
+	return append(all, rest...), err
+}
+
+// ask returns the rows of a range that the handler refuses. The caller has the turn.
+func (s *sink) ask(ctx context.Context, rows arrow.RecordBatch, from, to int) (refused []connectors.Refusal, _ error) {
+	if from == to {
+		return nil, nil
+	}
+	part := rows.NewSlice(int64(from), int64(to))
+	defer part.Release()
+	answer, err := s.callWith(ctx, request{Call: "refuse"}, part)
+	for i := range to - from {
+		if reason, ok := answer.Problems[i]; ok {
+			refused = append(refused, connectors.Refusal{Row: from + i, Reason: s.redact(reason)})
+		}
+	}
+	return refused, err
+}
+
+// callWith makes a request that passes rows to the handler. The caller has the turn.
+func (s *sink) callWith(ctx context.Context, req request, rows arrow.RecordBatch) (_ response, err error) {
+	if !s.takesArrow {
+		req.Shape, req.Rows = encodeRows(rows)
+	} else if req.Arrow, err = encodeArrow(rows); err != nil {
+		return response{}, err
+	}
+	return s.child.call(ctx, req)
 }
 
 // Publish implements connectors.Sink.
 func (s *sink) Publish(ctx context.Context, out connectors.Output) error {
 	select {
-	case s.turn <- struct{}{}:
-		defer func() { <-s.turn }()
+	case s.memory <- struct{}{}:
+		defer func() { <-s.memory }()
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	}
-	rows, err := out.Collect()
+	rows, err := out.Collect() // It calls Refused, which needs the turn.
 	if err != nil {
 		return err
 	}
@@ -94,14 +148,16 @@ func (s *sink) Publish(ctx context.Context, out connectors.Output) error {
 	if rows.NumRows() == 0 { // all have been refused
 		return nil
 	}
-	req := request{Call: "write", Output: out.ID.String()}
-	if s.takesArrow {
-		req.Arrow, err = encodeArrow(rows)
-	} else {
-		req.Shape, req.Rows = encodeRows(rows)
+	select {
+	case s.turn <- struct{}{}:
+		defer func() { <-s.turn }()
+	case <-ctx.Done():
+		return context.Cause(ctx)
 	}
-	if err == nil {
-		_, err = s.child.call(ctx, req)
+	_, err = s.callWith(ctx, request{Call: "write", Output: out.ID.String()}, rows)
+	if err != nil && ctx.Err() == nil && !connectors.IsTransient(err) {
+		return fmt.Errorf("%w\nIf a row is at fault, let a method refuse(self, row) return a reason for it, which "+
+			"makes the row a dead letter", err)
 	}
 	return err
 }

@@ -86,6 +86,9 @@ func (m *Machine) hasOpenOutput() bool {
 
 // awaits reports whether the current drain must publish an output.
 func (m *Machine) awaits(o *pb.Output) bool {
+	if m.hasFailed(o.Sink) {
+		return false
+	}
 	if o.JobWide && !o.Closed && m.manifest.Transaction != nil && m.manifest.FailuresAwaitSources {
 		return false // see awaitsRepair: it cannot close before the sources have read on
 	}
@@ -253,6 +256,10 @@ func (m *Machine) stop(now time.Time) {
 		body := checkpoint.Draft(m.manifest)
 		body.Floor = floor
 		m.begin(body, commitInFlight{pack: m.moveInline(body)}, now)
+		return
+	}
+	if m.draining && !m.idleStop && len(m.stats().failedSinks) > 0 {
+		m.endWithFailedSinks()
 		return
 	}
 	m.finish(&End{Replan: m.replan}, "stop")

@@ -63,6 +63,8 @@ func (m *Machine) advance(now time.Time) {
 		m.requestCheckpoint(now)
 	case m.mayStop():
 		m.stop(now)
+	case !m.stopping && m.onlyFailuresRemain():
+		m.endWithFailedSinks()
 	}
 }
 

@@ -137,11 +137,18 @@ type manifestStats struct {
 	// lagging is set if a stage has not reached the watermark that the manifest implies for it. A
 	// commit can raise a source's watermark, for example if the source is idle.
 	lagging bool
+
+	failedSinks map[string]bool // see the function
 }
 
 func (m *Machine) stats() *manifestStats {
 	if m.cachedStats.manifest != m.manifest {
-		m.cachedStats = manifestStats{m.manifest, checkpoint.RowsOf(m.manifest), !m.set.Flow.Settled(m.manifest)}
+		m.cachedStats = manifestStats{
+			manifest:    m.manifest,
+			rows:        checkpoint.RowsOf(m.manifest),
+			lagging:     !m.set.Flow.Settled(m.manifest),
+			failedSinks: failedSinks(m.manifest),
+		}
 	}
 	return &m.cachedStats
 }

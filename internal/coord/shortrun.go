@@ -22,6 +22,11 @@ func (m *Machine) advanceShortRun(now time.Time) bool {
 		m.cancelIdleStop()
 		m.stoppedEarly, m.rounds.epoch = true, m.manifest.Epoch+1
 	}
+	if !m.stopping && m.set.UntilIdle > 0 && m.isPausedByFailure() { // it would never catch up
+		m.closeUntil = now.Add(connectors.RollGrace).UnixMicro()
+		m.RequestDrain(now, now.Add(m.set.UntilIdle))
+		return true
+	}
 	if m.stopping || !m.hasReadInput() || m.compacting() {
 		return false
 	}

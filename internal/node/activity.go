@@ -107,7 +107,7 @@ func statusOf(d *coord.Driver) (coord.Status, error) {
 func (a *activity) coordinatorState(st coord.Status) *telemetry.Coordinator {
 	s := &telemetry.Coordinator{Workers: len(st.Workers), Stuck: len(st.Why().Stuck), Lag: map[string]telemetry.Lag{}}
 	s.Failed, s.Stalled, s.Shuffled = a.monitor.Failing(), a.monitor.Stalled(), st.Shuffled
-	s.Failed = s.Failed || checkpoint.HasFailedResults(st.Manifest)
+	s.Failed = s.Failed || checkpoint.IsDegraded(st.Manifest)
 	s.RetainedLogs = st.RetainedLogs()
 	for source, l := range coord.LagOf(st.Splits) {
 		s.Lag[source] = telemetry.Lag(l)

@@ -47,7 +47,8 @@ func (o Outcome) withFailedResults(flags startup.Flags, err error) error {
 		return err
 	}
 	var errs []error
-	for _, warning := range checkpoint.FailureWarnings(startup.FailuresOfRun(o.Manifest)) {
+	warnings := checkpoint.FailureWarnings(startup.FailuresOfRun(o.Manifest))
+	for _, warning := range append(warnings, checkpoint.SinkWarnings(o.Manifest)...) {
 		line, _, _ := strings.Cut(warning, "\n") // the summary of the run has the rest
 		errs = append(errs, errors.New(line))
 	}

@@ -19,6 +19,7 @@ func (w *Worker) Amend(r *pb.Report, compactions int, patient bool) (complete bo
 	g.publisher.report(later)
 	r.Operators, r.Dead = later.Operators, later.Dead
 	r.Published, r.DeadWritten = append(r.Published, later.Published...), append(r.DeadWritten, later.DeadWritten...)
+	r.FailedOutputs = append(r.FailedOutputs, later.FailedOutputs...)
 	r.Swept, r.SweptLast = r.Swept || later.Swept, r.SweptLast || later.SweptLast
 
 	g.compactor.mu.Lock()
@@ -36,6 +37,9 @@ func (p *publisher) idle(patient bool) bool {
 		return false
 	}
 	for k, published := range p.known {
+		if _, hasFailed := p.healthOf(k.sink).failed[k]; hasFailed {
+			continue
+		}
 		if !published && (patient || !checkpoint.Behind(p.manifest, k.sink)) {
 			return false
 		}

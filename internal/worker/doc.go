@@ -16,7 +16,8 @@
 //   - The next report acknowledges the published outputs, and the manifest drops them.
 //
 // If a sink falls behind, its next output stays open and merges the waiting checkpoints; see
-// checkpoint.Waits and package merge. Each sink publishes independently of the others.
+// checkpoint.Waits and package merge. Each sink publishes independently of the others, and fails
+// alone; see checkpoint.FailedSinks.
 //
 // # Invariants
 //

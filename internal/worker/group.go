@@ -111,6 +111,7 @@ func (g *group) initReporting(manifest *pb.Manifest) {
 	g.publisher = &publisher{
 		run:      manifest.Run,
 		group:    g.id,
+		plan:     cfg.Graph.Plan,
 		sinks:    g.res.sinks,
 		logs:     g.res.logs,
 		mirrors:  g.res.mirrors,

@@ -20,6 +20,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/base/clock"
+	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/worker/lane"
 	"github.com/sabot-stream/sabot/objstate"
 	"github.com/sabot-stream/sabot/objstore"
@@ -30,6 +31,7 @@ import (
 type publisher struct {
 	run      string
 	group    uint32
+	plan     *plan.Plan
 	sinks    map[string]connectors.Sink
 	logs     map[string]string // by sink: see planner.Graph.NetColumn
 	mirrors  map[string]string // by the sink of a mirrored table: the name of its mirror
@@ -60,6 +62,7 @@ type publisher struct {
 	attempted map[outputKey]bool             // outputs that may have dead letters before they are started
 	letters   map[deadKey]bool               // like known, for dead letters
 	done      []*pb.OutputKey
+	failures  []*pb.FailedOutput     // for the next report
 	refused   map[string]refusals    // by sink: rows of the outputs in done
 	health    map[string]*sinkHealth // by sink
 	written   []*pb.DeadKey
@@ -164,15 +167,16 @@ func (p *publisher) next(ctx context.Context) {
 func (p *publisher) launch(ctx context.Context, manifest *pb.Manifest, o *pb.Output) {
 	a, health := &attempts{tolerated: p.tolerance(o)}, p.healthOf(o.Sink)
 	a.mayHaveLetters = p.attempted[keyOf(o)]
+	a.progress = health.failed[keyOf(o)]
 	health.running++
 	var suspect *rejectedError
 	p.work(ctx, p.turnOfOutput(o), func() error {
 		p.noteBegun(o)
-		err := p.publish(ctx, manifest, o, a)
+		err := guarded(func() error { return p.publish(ctx, manifest, o, a) })
 		if suspect, _ = errors.AsType[*rejectedError](err); suspect != nil {
 			return nil
 		}
-		return err
+		return p.blameSink(o, a, err)
 	}, func() {
 		health.running--
 		health.hangsAt = time.Time{}
@@ -245,7 +249,7 @@ func (p *publisher) turnOfOutput(o *pb.Output) turn {
 }
 
 // work retries do in the background, in its turn, and then calls note under the lock. Permanent
-// errors end the job.
+// errors go to giveUp instead.
 func (p *publisher) work(ctx context.Context, in turn, do func() error, note func()) {
 	p.wg.Go(func() {
 		if in.queue.Acquire(ctx, in.weight) != nil {
@@ -304,12 +308,14 @@ func (p *publisher) retry(ctx context.Context, in turn, do func() error) error {
 	}
 }
 
+var errPanic = errors.New("panic while publishing")
+
 // guarded converts a panic in user code to a permanent error.
 func guarded(do func() error) (err error) {
 	defer func() {
 		if v := recover(); v != nil {
 			stack := strings.Join(lane.PanicStack(), "\n  at ")
-			err = base.WithKind(base.Invalid, fmt.Errorf("panic while publishing: %v\n  at %s", v, stack))
+			err = base.WithKind(base.Invalid, fmt.Errorf("%w: %v\n  at %s", errPanic, v, stack))
 		}
 	}()
 	return do()
@@ -423,6 +429,7 @@ func (p *publisher) report(r *pb.Report) {
 		p.refused[sink].report(r, sink)
 	}
 	clear(p.refused)
+	r.FailedOutputs, p.failures = p.failures, nil
 	p.done, p.written, p.swept, p.last = nil, nil, false, false
 }
 
@@ -430,7 +437,7 @@ func (p *publisher) report(r *pb.Report) {
 func (p *publisher) pending() bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return len(p.done) > 0 || len(p.written) > 0 || p.swept
+	return len(p.done) > 0 || len(p.failures) > 0 || len(p.written) > 0 || p.swept
 }
 
 // relievesCongestion reports whether the next report acknowledges an output of a congested sink.

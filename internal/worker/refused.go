@@ -23,8 +23,8 @@ import (
 //
 // The dead letters are written before the sink can record the output, so a crash cannot lose them.
 // Their key derives from the output id, which makes retries idempotent. While the destination may
-// yet turn out to reject all rows, the letters are held in memory: the job would stop then, and
-// keep the rows.
+// yet turn out to reject all rows, the letters are held in memory: the sink would fail then, and
+// the output would keep the rows.
 type rejectFilter struct {
 	*publisher
 	sink     connectors.Refuser // nil if the sink only rejects rows while it publishes

@@ -18,7 +18,7 @@ import (
 
 // A destination that rejects some rows of an output shows that these rows are bad. One that rejects
 // them all is more likely misconfigured, and would turn the job's whole result into dead letters.
-// The job therefore stops, and leaves the output unpublished for the next start.
+// The sink therefore fails, and the output stays unpublished.
 
 // rejectedError reports an output of which the destination has accepted no row.
 type rejectedError struct {
@@ -53,13 +53,17 @@ type sinkHealth struct {
 	running  int    // publications that have begun and not ended
 	suspects map[*pb.Output]*rejectedError
 
+	failed    map[outputKey]int // the outputs that await another attempt, with their attempts.progress
+	isWaiting bool              // that attempt is scheduled
+	wait      time.Duration     // before the last such attempt; 0 after a success
+
 	hangsAt time.Time // when the publication of a mirrored table counts as stuck; zero until it has begun
 }
 
 // healthOf returns the health of a sink. The caller holds the lock.
 func (p *publisher) healthOf(sink string) *sinkHealth {
 	if p.health[sink] == nil {
-		p.health[sink] = &sinkHealth{suspects: map[*pb.Output]*rejectedError{}}
+		p.health[sink] = &sinkHealth{suspects: map[*pb.Output]*rejectedError{}, failed: map[outputKey]int{}}
 	}
 	h := p.health[sink]
 	if c := checkpoint.OperatorOf(p.manifest, sink); c != nil { // another group may have had the first success
@@ -87,13 +91,16 @@ func (p *publisher) tolerance(o *pb.Output) int64 {
 func (p *publisher) notePublished(k *pb.OutputKey) {
 	h := p.healthOf(k.Sink)
 	h.inARow = checkpoint.RejectedAfter(h.inARow, k)
+	if len(h.failed) == 0 {
+		h.wait = 0
+	}
 	if k.Accepted {
 		h.accepted = max(h.accepted, k.Number)
 	}
 }
 
 // judge decides on the outputs that a destination has rejected entirely. A bad row may be alone in
-// the output of its lane, so the job stops only after the other lanes have had no success either.
+// the output of its lane, so the sink fails only after the other lanes have had no success either.
 // The caller holds the lock.
 func (p *publisher) judge(ctx context.Context, sink string) {
 	h, acquitted := p.healthOf(sink), false
@@ -117,7 +124,8 @@ func (p *publisher) judge(ctx context.Context, sink string) {
 		}
 		all.rows += rejected.rows
 	}
-	if all != nil {
-		p.fail(base.WithKind(base.Invalid, all))
+	for o := range h.suspects {
+		p.postpone(ctx, o, 0, all, base.WithKind(base.Invalid, all)) // the rejected rows must be sent again
 	}
+	clear(h.suspects)
 }

@@ -27,8 +27,13 @@ const (
 	gatherLimit    = 30 * time.Second
 )
 
-// giveUp ends the term for a permanent error. If that concerns only a mirrored table, it first waits for others.
+// giveUp ends the term for a permanent error, unless a sink can fail alone. If the error concerns only a
+// mirrored table, it first waits for others.
 func (p *publisher) giveUp(ctx context.Context, err error) {
+	if failure, ok := errors.AsType[*outputError](err); ok {
+		p.failOutput(ctx, failure, err)
+		return
+	}
 	err = p.blame(err)
 	rejections := lane.RejectionsOf(err)
 	if rejections == nil {

@@ -212,3 +212,36 @@ func TestRowsThatPostgresRejects(t *testing.T) {
 		})
 	}
 }
+
+func TestViewsContinueBesideAWebhookThatRejectsEverything(t *testing.T) {
+	const insert = "insert into hook select n from numbers;"
+	for _, remedy := range []string{"repair", "skip", "remove"} {
+		t.Run(remedy, func(t *testing.T) {
+			w, h := numbersJob(t), newWebhook(t)
+			w.Text += h.table() + insert + "create materialized view v as select count(*) as n from numbers"
+			h.reject(func(bool, int) bool { return true })
+			for n := 1; n <= 2; n++ {
+				putNumbers(w, n)
+				w.Expect(untilIdle, 2, `The sink "hook" cannot publish`, "accepts no rows", "no, thanks")
+				if got, err := askOnce(t, w.Store(), "table j.v"); got != fmt.Sprint("n ", n) || err != nil {
+					t.Fatalf("the view has %q (%v), want %d rows", got, err, n)
+				}
+			}
+			switch remedy {
+			case "skip":
+				w.MaxBad = "100%"
+				w.Expect(untilIdle, 0)
+				h.reject(nil)
+				w.Expect("dead-letters replay", 0, "Replayed 2 records")
+			case "remove":
+				w.Edit(h.table()+insert, "/* removed */")
+				w.Expect(untilIdle, 0)
+				return
+			default:
+				h.reject(nil)
+				w.Expect(untilIdle, 0)
+			}
+			h.want(t, 1, 2)
+		})
+	}
+}

@@ -187,3 +187,19 @@ class AsyncFiles(Files):
     async def write(self, output_id, rows):
         await asyncio.sleep(0)
         super().write(output_id, rows)
+
+
+class Picky(Files):
+    """Fails on a negative n. The text of the file "policy" stands for a correction of its code."""
+
+    def write(self, output_id, rows):
+        if any(row["n"] < 0 for row in rows) and self.policy() != "accept":
+            raise ValueError("no, thanks")
+        super().write(output_id, rows)
+
+    def refuse(self, row):
+        if row["n"] < 0 and self.policy() == "refuse":
+            return "it is negative"
+
+    def policy(self):
+        return (self.folder.parent / "policy").read_text()

@@ -152,7 +152,8 @@ func assess(manifest *pb.Manifest, all []*pb.Incident, failure *pb.Incident, now
 			r.Problems = append(r.Problems, d.Summary+". "+d.Remedy)
 		}
 	}
-	for _, warning := range checkpoint.FailureWarnings(checkpoint.FailedResults(manifest)) {
+	warnings := checkpoint.FailureWarnings(checkpoint.FailedResults(manifest))
+	for _, warning := range append(warnings, checkpoint.SinkWarnings(manifest)...) {
 		r.Problems = append(r.Problems, lineBreaks.Replace(warning))
 	}
 	if manifest.Damage != nil {

@@ -87,7 +87,7 @@ class Runner:
 
     def call(self, request):
         if request["call"] == "methods":
-            return {"methods": [m for m in ("splits", "committed") if hasattr(self.handler, m)]}
+            return {"methods": [m for m in ("splits", "committed", "refuse") if hasattr(self.handler, m)]}
         try:
             if self.instance is None:
                 self.instance = self.handler(**self.args)
@@ -167,6 +167,18 @@ class Runner:
     def write(self, request):
         rows = self.arrow_table(request) if self.pyarrow else self.dicts(request)
         finish("write", self.instance.write(request["output"], rows))
+
+    def refuse(self, request):
+        problems = {}
+        for i, row in enumerate(as_dicts(self.arrow_table(request)) if self.pyarrow else self.dicts(request)):
+            if self.has_key and row[OP] == "delete":  # it may have only its key, and must not be lost
+                continue
+            reason = result_of(self.instance.refuse(row))
+            if reason is not None and not (isinstance(reason, str) and reason):
+                raise ContractError(f"refuse must return a reason as a string, or None, but has returned {reason!r:.60}")
+            if reason:
+                problems[i] = reason.encode(errors="replace").decode()
+        return {"problems": problems}
 
     def arrow_table(self, request):
         table = self.pyarrow.ipc.open_stream(base64.b64decode(request["arrow"])).read_all()
