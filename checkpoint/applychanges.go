@@ -297,7 +297,16 @@ func closeOutputs(manifest *pb.Manifest, all []*applier, u unfinishedInput) {
 
 func (f *applier) applyDead() {
 	if f.r.ReplayTo != nil {
+		accepted := f.manifest.Replay.GetAccepted()
 		f.manifest.Replay = proto.CloneOf(f.r.ReplayTo)
+		f.manifest.Replay.Accepted = accepted
+	}
+	// Only the operator that takes a letter knows whether it has failed again, and may run in any group.
+	for _, o := range f.r.Operators {
+		if o.Replayed > 0 {
+			f.manifest.Replay = cmp.Or(f.manifest.Replay, &pb.Replay{})
+			f.manifest.Replay.Accepted += o.Replayed
+		}
 	}
 	written := map[deadID]bool{}
 	for _, k := range f.r.DeadWritten {

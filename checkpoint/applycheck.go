@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"slices"
 
-	"google.golang.org/protobuf/proto"
-
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 )
 
@@ -39,7 +37,9 @@ func checkTogether(manifest *pb.Manifest, reports []*pb.Report) error {
 		if r.ReplayTo == nil {
 			continue
 		}
-		if !proto.Equal(r.ReplayFrom, replay) {
+		from := r.ReplayFrom
+		if from.GetRequest() != replay.GetRequest() || from.GetFile() != replay.GetFile() ||
+			from.GetLine() != replay.GetLine() {
 			return errors.New("another group has continued the replay of dead letters")
 		}
 		replay = r.ReplayTo

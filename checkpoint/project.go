@@ -16,6 +16,11 @@ func Project(manifest *pb.Manifest, group uint32) *pb.Manifest {
 	s.out.Described, s.out.History, s.out.Suspended = nil, nil, nil
 	s.out.Incidents, s.out.Latest, s.out.Destinations, s.out.Transaction = nil, nil, nil, nil
 	s.out.Definition, s.out.Results = nil, nil
+	for _, r := range manifest.Results { // dead letters name the results that lack them
+		if r.Mirror == "" && !hasFailed(r) {
+			s.out.Results = append(s.out.Results, &pb.Result{Id: r.Id, Operator: r.Operator, Sink: r.Sink})
+		}
+	}
 	if manifest.Instance != nil {
 		s.out.Instance = &pb.Instance{Id: manifest.Instance.Id}
 	}

@@ -5893,7 +5893,7 @@ type OperatorCounts struct {
 	// The part of rows_in that is no longer current: retractions, and the rows that they have retracted.
 	RowsGone  int64             `protobuf:"varint,230,opt,name=rows_gone,json=rowsGone,proto3" json:"rows_gone,omitempty"`
 	Failures  *FailingRows      `protobuf:"bytes,231,opt,name=failures,proto3" json:"failures,omitempty"`   // unset: no row of a changelog fails here
-	Replayed  int64             `protobuf:"varint,232,opt,name=replayed,proto3" json:"replayed,omitempty"`  // sources and sinks only: dead letters that a replay has accepted
+	Replayed  int64             `protobuf:"varint,232,opt,name=replayed,proto3" json:"replayed,omitempty"`  // dead letters that a replay has accepted
 	Reason    string            `protobuf:"bytes,233,opt,name=reason,proto3" json:"reason,omitempty"`       // of the most recent dead letters that dead counts
 	Stale     int64             `protobuf:"varint,300,opt,name=stale,proto3" json:"stale,omitempty"`        // change events that were skipped as redelivered or out of order
 	Presences []*ColumnPresence `protobuf:"bytes,301,rep,name=presences,proto3" json:"presences,omitempty"` // reports only: for Source.presences
@@ -6479,7 +6479,7 @@ type Report struct {
 	FailOnBad          bool                 `protobuf:"varint,231,opt,name=fail_on_bad,json=failOnBad,proto3" json:"fail_on_bad,omitempty"` // a single failing row must stop the job
 	SweptLast          bool                 `protobuf:"varint,24,opt,name=swept_last,json=sweptLast,proto3" json:"swept_last,omitempty"`    // the removal was repeated after the end of the input
 	Lost               int64                `protobuf:"varint,25,opt,name=lost,proto3" json:"lost,omitempty"`                               // since the previous checkpoint
-	ReplayFrom         *Replay              `protobuf:"bytes,80,opt,name=replay_from,json=replayFrom,proto3" json:"replay_from,omitempty"`  // must equal Manifest.replay if replay_to is set
+	ReplayFrom         *Replay              `protobuf:"bytes,80,opt,name=replay_from,json=replayFrom,proto3" json:"replay_from,omitempty"`  // must be the position of Manifest.replay if replay_to is set
 	ReplayTo           *Replay              `protobuf:"bytes,81,opt,name=replay_to,json=replayTo,proto3" json:"replay_to,omitempty"`        // unset: no dead letters were replayed
 	Latest             []*LatestRows        `protobuf:"bytes,180,rep,name=latest,proto3" json:"latest,omitempty"`
 	Times              *SnapshotTimes       `protobuf:"bytes,26,opt,name=times,proto3" json:"times,omitempty"`                                                      // for the history, and to pace a load
@@ -7596,7 +7596,7 @@ type Replay struct {
 	Request       uint64                 `protobuf:"varint,1,opt,name=request,proto3" json:"request,omitempty"`   // number of completed requests
 	File          uint32                 `protobuf:"varint,2,opt,name=file,proto3" json:"file,omitempty"`         // completed files of the next request
 	Line          uint32                 `protobuf:"varint,3,opt,name=line,proto3" json:"line,omitempty"`         // completed lines of the next file
-	Accepted      int64                  `protobuf:"varint,4,opt,name=accepted,proto3" json:"accepted,omitempty"` // dead letters that have entered the job since the run began
+	Accepted      int64                  `protobuf:"varint,4,opt,name=accepted,proto3" json:"accepted,omitempty"` // manifests only: dead letters that have entered the job since the run began
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }

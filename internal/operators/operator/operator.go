@@ -118,6 +118,16 @@ type Backfiller interface {
 	Replayed() []rowkey.Range
 }
 
+// Retrier is implemented by an operator that cannot take its replayed dead letters as ordinary input.
+// Both methods take ownership of b as Batch does, and must make all calls before they return. If a row
+// fails again, Collector.Dead must get its index in b.
+type Retrier interface {
+	// RetryRows repeats the calls for some rows.
+	RetryRows(b *batch.Batch, out Collector) error
+	// RetryTimers repeats the calls of some timers. Only the keys and times of b are set.
+	RetryTimers(b *batch.Batch, out Collector) error
+}
+
 // Buffering is implemented by operators that may hold a lot of memory outside of their state.
 type Buffering interface {
 	// Buffered estimates these bytes, for the message of a job that runs out of memory.

@@ -24,5 +24,6 @@
 // writes the letter to a new file, for a later request. Other letters stay where they are.
 //
 // A row that a destination has rejected goes straight to its sink, and so becomes part of a new
-// output. If the destination rejects it again, it gets a new letter.
+// output. If the destination rejects it again, it gets a new letter. Likewise, the row or timer of a
+// failed call goes straight to the operator of its function.
 package deadletter

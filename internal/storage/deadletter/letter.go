@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/sabot-stream/sabot/internal/base"
@@ -61,9 +62,10 @@ func (l Letter) AppendLine(to []byte) ([]byte, error) {
 
 // Record holds the data that a replay needs besides a letter's raw bytes and split.
 type Record struct {
-	// Exactly one of Source and Sink is set. It names the node that takes the record in a replay.
+	// Exactly one of Source, Sink and Call is set. It names the node that takes the record in a replay.
 	Source  string          `json:"source,omitempty"`
 	Sink    string          `json:"sink,omitempty"`
+	Call    *Call           `json:"call,omitempty"`
 	Input   uint32          `json:"input,omitempty"`   // checksum of the source's identity; 0: unknown
 	Context json.RawMessage `json:"context,omitempty"` // see connectors.BadRecord
 	// Results names the nodes of the views, sinks and aggregations that lack the record. It is nil if
@@ -71,9 +73,29 @@ type Record struct {
 	Results []string `json:"results,omitempty"`
 
 	// If the record was decoded, Row is the source's row as a JSON object, and Types names the types
-	// of its columns. The row has only the columns that the job read. For a sink, it is the rejected row.
+	// of its columns. The row has only the columns that the job read. For a sink or a call, it is
+	// the rejected row.
 	Row   string            `json:"row,omitempty"`
 	Types map[string]string `json:"types,omitempty"`
+}
+
+// Call describes a failed call of an external function or a process function.
+type Call struct {
+	Node    string     `json:"node"`    // the name of its operator, which an edit may change
+	Site    string     `json:"site"`    // see planner.Graph.SiteOf
+	Results []uint64   `json:"results"` // the ids of the first results downstream
+	Key     []byte     `json:"key,omitempty"`
+	Time    *base.Time `json:"time,omitempty"`
+	IsTimer bool       `json:"timer,omitempty"` // the call had no row
+}
+
+// IsLike reports whether two calls, which may be nil, can be repeated in one batch.
+func (c *Call) IsLike(other *Call) bool {
+	if c == nil || other == nil {
+		return c == other
+	}
+	return c.Node == other.Node && c.Site == other.Site && c.IsTimer == other.IsTimer &&
+		slices.Equal(c.Results, other.Results)
 }
 
 // Parse decodes a stored line. Its error is of kind Corrupt.

@@ -29,11 +29,13 @@ import (
 //	array   length, nulls, offset, number of buffers, their sizes, and an array for each child
 //
 // Readers recompute keys and hashes, except for partial aggregates, which have no key columns. Event times
-// are omitted if a column has them. A truncation has only the size of its version after the kind.
+// are omitted if a column has them. A truncation has only the size of its version after the kind,
+// and dead letters have only the size of their lines.
 const (
 	kindRows = iota
 	kindPartials
 	kindTruncation
+	kindLetters
 )
 
 // chunkBytes is the unit in which blocks grow. Chunks are reused, which saves clearing them.
@@ -126,10 +128,10 @@ func (e *encoder) rows(to *block, h recordHeader, b *batch.Batch) int64 {
 	return e.end(to)
 }
 
-// truncation appends a truncation to a block, and returns the size of the record.
-func (e *encoder) truncation(to *block, input edge, at []byte) int64 {
-	e.begin(input, kindTruncation)
-	e.buffer(at)
+// opaque appends a truncation or dead letters to a block, and returns the size of the record.
+func (e *encoder) opaque(to *block, input edge, kind int, content []byte) int64 {
+	e.begin(input, kind)
+	e.buffer(content)
 	return e.end(to)
 }
 
@@ -178,9 +180,10 @@ func (e *encoder) end(to *block) int64 {
 // record is a decoded record.
 type record struct {
 	to         edge
-	rows       *batch.Batch // nil for a truncation
+	rows       *batch.Batch // nil for a truncation and for dead letters
 	partial    bool
 	truncation Truncation
+	letters    []byte
 }
 
 // decoder reads one record. It panics if the record is malformed, as Arrow's constructors do.
@@ -208,6 +211,8 @@ func decodeRecord(b []byte, inputs func(edge) (Input, bool)) (rec record, rest [
 			kind, rec.to.input, rec.to.stage)
 	case kind == kindTruncation:
 		rec.truncation.At = d.buffer()
+	case kind == kindLetters:
+		rec.letters = d.buffer()
 	default:
 		rec.rows = d.batch(schema)
 	}

@@ -29,6 +29,7 @@ type Message struct {
 	// each source of the input.
 	Progress []timers.Source
 	Truncate *Truncation // may be nil
+	Letters  []byte      // see Sender.SendLetters; may be nil
 }
 
 // Truncation asks a lane to retract all rows that a truncate event supersedes.
@@ -37,7 +38,9 @@ type Truncation struct {
 }
 
 // bare reports whether m has only a watermark.
-func (m Message) bare() bool { return m.Batch == nil && m.Barrier == 0 && m.Truncate == nil }
+func (m Message) bare() bool {
+	return m.Batch == nil && m.Barrier == 0 && m.Truncate == nil && m.Letters == nil
+}
 
 // Event is received by the consumer. If it has both rows and a watermark, the rows come first.
 type Event struct {
@@ -49,6 +52,7 @@ type Event struct {
 	Partial   bool     // any of these barriers is partial
 	Behind    bool     // any of these barriers is behind
 	Truncate  *Truncation
+	Letters   []byte
 }
 
 // Inbox is a lane's input gate: it merges one bounded queue per producer, combines watermarks and
@@ -126,6 +130,7 @@ func (in *Inbox) Offer(producer int, m Message) bool {
 		return false
 	}
 	q.items = append(q.items, m)
+	q.bytes += int64(len(m.Letters))
 	if m.Batch != nil {
 		q.bytes += m.Batch.Bytes()
 	}
@@ -192,6 +197,7 @@ func (in *Inbox) Take() (Event, bool) {
 func (q *queue) pop() Message {
 	m := q.items[0]
 	q.items = slices.Delete(q.items, 0, 1)
+	q.bytes -= int64(len(m.Letters))
 	if m.Batch != nil {
 		q.bytes -= m.Batch.Bytes()
 	}
@@ -251,7 +257,7 @@ func (in *Inbox) event(q *queue, m Message) (Event, bool) {
 		}
 		return Event{}, false
 	}
-	ev := Event{Input: q.input, Batch: m.Batch, Truncate: m.Truncate}
+	ev := Event{Input: q.input, Batch: m.Batch, Truncate: m.Truncate, Letters: m.Letters}
 	ev.Watermark, ev.Advanced = in.inputs[q.input].Set(q.producer, m.Watermark)
 	return ev, !m.bare() || ev.Advanced
 }

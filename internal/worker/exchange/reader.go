@@ -195,6 +195,8 @@ func (r *receiver) add(rec record) error {
 		}
 	}
 	switch {
+	case rec.letters != nil:
+		return r.broadcast(Message{Letters: rec.letters})
 	case b == nil:
 		return r.broadcast(Message{Truncate: &rec.truncation})
 	case isCollected:

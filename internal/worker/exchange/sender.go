@@ -354,9 +354,23 @@ func (s *Sender) Truncate(at []byte) (more bool, err error) {
 	}
 	// Other groups cannot reply, so each lane completes the truncation before it takes another message.
 	for _, group := range s.x.others(slices.Clone(s.router.groups)) {
-		s.out.write(s, group, func(to *block) int64 { return s.encoder.truncation(to, s.to, at) })
+		s.out.write(s, group, func(to *block) int64 { return s.encoder.opaque(to, s.to, kindTruncation, at) })
 	}
 	return false, s.local.broadcast(Message{Truncate: &Truncation{at}})
+}
+
+// SendLetters sends replayed dead letters to every downstream lane. They precede the next barrier and
+// the next watermark. The lines must not be empty, and must not be modified afterwards.
+func (s *Sender) SendLetters(lines []byte) error {
+	if s.router != nil {
+		for _, group := range s.x.others(slices.Clone(s.router.groups)) {
+			s.out.write(s, group, func(to *block) int64 { return s.encoder.opaque(to, s.to, kindLetters, lines) })
+		}
+	}
+	if err := s.local.broadcast(Message{Letters: lines}); err != nil {
+		return err
+	}
+	return s.afterRouting()
 }
 
 func encodeProgress(to edge, sources []timers.Source) *pb.InputProgress {

@@ -115,7 +115,7 @@ func (r *router) branchesOf(holders []string) (lacking []*planner.Branch, _ erro
 		}
 	}
 	if lacking == nil {
-		return nil, errors.New("the results that lacked it have been removed or built again")
+		return nil, errResultsGone
 	}
 	return lacking, nil
 }

@@ -331,6 +331,7 @@ func (b *builder) lane(ctx context.Context, st *planner.Stage, i int) error {
 		copyState: func() bool { return false },
 	}
 	base.dead = &deadLetters{fail: b.opt.FailOnBad, held: base.held}
+	base.sites = &callSites{graph: b.opt.Graph, manifest: b.manifest}
 	if !st.Keyed() {
 		l := &sourceLane{
 			peerMoved:    make(chan struct{}, 1),

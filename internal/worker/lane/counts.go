@@ -15,7 +15,7 @@ type counts struct {
 	in, out, late, dead int64
 	gone                int64  // as in pb.OperatorCounts.rows_gone
 	stale               int64  // as in pb.OperatorCounts.stale
-	replayed            int64  // sources and sinks only: dead letters that a replay has accepted
+	replayed            int64  // dead letters that a replay has accepted
 	lost                int64  // sources only: rows that no longer existed
 	gaps                int64  // as in pb.OperatorCounts.gaps
 	label               string // the operator's name in its dead letters, if it is not a source

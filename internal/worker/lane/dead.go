@@ -161,14 +161,14 @@ func jsonFloat(v any) any {
 	return v
 }
 
-// key dead-letters a failed timer callback.
-func (d *deadLetters) key(operator string, key map[string]any, at base.Time, reason string) error {
-	return d.add(deadletter.Letter{
+// timerLetter describes a failure that concerns a key at some time, such as that of a timer callback.
+func timerLetter(operator string, key map[string]any, at base.Time, reason string) deadletter.Letter {
+	return deadletter.Letter{
 		Operator: operator,
 		Reason:   reason,
 		Key:      key,
 		Time:     at.UTC().Format(time.RFC3339Nano),
-	}, "", "")
+	}
 }
 
 // take returns and resets the collected lines, their count and their causes.

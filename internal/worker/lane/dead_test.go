@@ -31,7 +31,7 @@ func TestDeadLetterShowsKey(t *testing.T) {
 			t.Fatal(err)
 		}
 		s := &scope{keyDecoder: decoder, now: call{key: key}, dead: &deadLetters{held: &backlog{}}}
-		if err := s.dead.key("op", s.keyValues(c.key), 0, "reason"); err != nil {
+		if err := s.dead.add(timerLetter("op", s.keyValues(c.key), 0, "reason"), "", ""); err != nil {
 			t.Errorf("%s: %v", c.want, err)
 			continue
 		}

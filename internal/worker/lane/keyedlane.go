@@ -135,7 +135,7 @@ func (l *keyedLane) announce() error {
 	return nil
 }
 
-// take handles a barrier, a truncation, or a batch and its watermark.
+// take handles a barrier, a truncation, dead letters, or a batch and its watermark.
 func (l *keyedLane) take(ev exchange.Event) error {
 	if ev.Barrier != 0 {
 		l.rowsAhead = 0
@@ -168,7 +168,8 @@ func (l *keyedLane) take(ev exchange.Event) error {
 		l.idle.Store(l.actsOnlyOnInput())
 		return nil
 	}
-	if ev.Batch != nil || ev.Truncate != nil || (ev.Advanced && ev.Watermark > l.watermarks[ev.Input]) {
+	hasInput := ev.Batch != nil || ev.Truncate != nil || ev.Letters != nil
+	if hasInput || (ev.Advanced && ev.Watermark > l.watermarks[ev.Input]) {
 		l.idle.Store(false)
 		if err := l.activate(); err != nil {
 			return err
@@ -176,6 +177,11 @@ func (l *keyedLane) take(ev exchange.Event) error {
 	}
 	if ev.Truncate != nil {
 		return l.truncate(ev.Input, ev.Truncate.At)
+	}
+	if ev.Letters != nil {
+		if err := l.takeLetters(ev.Letters); err != nil {
+			return err
+		}
 	}
 	if ev.Batch != nil {
 		b, err := l.inbox.Coalesce(ev)

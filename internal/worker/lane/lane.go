@@ -44,6 +44,7 @@ type lane struct {
 	shuffles map[*planner.Node]target
 	imports  map[*planner.Node]*importedTable
 
+	sites      *callSites
 	heldInputs map[*node]*heldInput // of the joins with the current rows of a table
 
 	edges map[int][]edge // source lanes only, by the id of the node that emits the rows

@@ -50,6 +50,9 @@ type node struct {
 	reserve       func(bytes int64) error // nil unless the operator is a client's
 	chargesOutput bool                    // its output counts toward working
 
+	site  func() *callSite // nil unless the operator calls a function
+	retry *retry           // nil unless it is repeating failed calls
+
 	labels   *labelFinder // nil unless the operator is a view with enums
 	throttle func() error // see lane.throttle; may be nil
 }
@@ -82,7 +85,7 @@ func (n *node) process(in int, b *batch.Batch) error {
 		}
 	}
 	b.Retain() // kept for the panic message
-	err := n.op.Batch(in, b, n)
+	err := n.feedOperator(in, b)
 	b.Release()
 	leave()
 	return InOperator(n.name, err)
@@ -231,6 +234,9 @@ func (n *node) Dead(b *batch.Batch, i int, reason error) error {
 		dead := n.scope.dead
 		return n.emitted(dead.failure(n.name, dead.letter(n.label, b, i, reason.Error()), b, i))
 	}
+	if n.site != nil {
+		return n.emitted(n.failedCall(b, i, reason.Error()))
+	}
 	if n.scope.dead.source.retryOf(n.name, b, i) == nil {
 		n.counts.dead++
 	}
@@ -238,8 +244,11 @@ func (n *node) Dead(b *batch.Batch, i int, reason error) error {
 }
 
 func (n *node) DeadKey(key []byte, at base.Time, reason error) error {
+	if n.site != nil {
+		return n.emitted(n.failedTimer(key, at, reason.Error()))
+	}
 	n.counts.dead++
-	return n.emitted(n.scope.dead.key(n.label, n.scope.keyValues(key), at, reason.Error()))
+	return n.emitted(n.scope.dead.add(timerLetter(n.label, n.scope.keyValues(key), at, reason.Error()), "", ""))
 }
 
 func (n *node) Dropped(timers int) { n.scope.dropped += int64(timers) }

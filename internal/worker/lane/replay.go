@@ -29,6 +29,12 @@ import (
 // replayInterval is the time between polls for a request. A run without dead letters does not poll.
 const replayInterval = 5 * time.Second
 
+// Reasons that a replay refuses a letter.
+var (
+	errResultsGone = errors.New("the results that lacked it have been removed or built again")
+	errFinalized   = errors.New("its source has ended, and the job has emitted its final results")
+)
+
 // replayer feeds dead letters to a source lane; see package deadletter. It implements replayHook.
 type replayer struct {
 	lane     *sourceLane
@@ -149,13 +155,10 @@ func (r *replayer) step(ctx context.Context) (err error) {
 	if err := r.replay(ctx, letters); err != nil {
 		return err
 	}
-	if accepted := int64(len(letters)) - (l.dead.kept - kept); accepted > 0 {
-		at.Accepted += accepted
-		if source := letters[0].Record.Source; source != "" {
-			in, _ := r.inputOf(source) // it has just taken them
-			only, _ := in.router.branchesOf(letters[0].Record.Results)
-			in.router.count(in.router.blamed(only), counts{replayed: accepted})
-		}
+	if accepted := int64(len(letters)) - (l.dead.kept - kept); accepted > 0 && letters[0].Record.Source != "" {
+		in, _ := r.inputOf(letters[0].Record.Source) // it has just taken them
+		only, _ := in.router.branchesOf(letters[0].Record.Results)
+		in.router.count(in.router.blamed(only), counts{replayed: accepted})
 	}
 	if at.Line += uint32(lines); int(at.Line) >= len(r.lines) {
 		at.File, at.Line, r.lines = at.File+1, 0, nil
@@ -178,7 +181,7 @@ func (r *replayer) step(ctx context.Context) (err error) {
 	return nil
 }
 
-// nextLetters returns a batch of replayable letters of one split or sink, and the number of lines
+// nextLetters returns a batch of replayable letters of one split, sink or function, and the number of lines
 // consumed.
 func nextLetters(lines [][]byte) (letters []*deadletter.Letter, n int) {
 	for size := 0; n < len(lines) && size < batch.MaxBytes/2; n++ {
@@ -197,7 +200,7 @@ func nextLetters(lines [][]byte) (letters []*deadletter.Letter, n int) {
 
 func sameOrigin(a, b *deadletter.Letter) bool {
 	return a.Split == b.Split && a.Record.Source == b.Record.Source && a.Record.Sink == b.Record.Sink &&
-		slices.Equal(a.Record.Results, b.Record.Results)
+		slices.Equal(a.Record.Results, b.Record.Results) && a.Record.Call.IsLike(b.Record.Call)
 }
 
 // replay decodes letters of one split, and passes their rows to the operators.
@@ -207,6 +210,9 @@ func (r *replayer) replay(ctx context.Context, letters []*deadletter.Letter) err
 	}
 	if letters[0].Record.Sink != "" {
 		return r.resend(letters)
+	}
+	if letters[0].Record.Call != nil {
+		return r.retryCalls(letters)
 	}
 	in, err := r.inputOf(letters[0].Record.Source)
 	if err != nil {
@@ -281,7 +287,7 @@ func (r *replayer) inputOf(source string) (*sourceInput, error) {
 		return nil, errors.New(staleChange)
 	}
 	if r.finalized(in, in.recorder.source) {
-		return nil, errors.New("its source has ended, and the job has emitted its final results")
+		return nil, errFinalized
 	}
 	return in, nil
 }

@@ -141,6 +141,9 @@ func (b *builder) target(ctx context.Context, n *planner.Node, l *lane, to map[i
 	node := &node{scope: &l.scope, name: spec.Name, key: n.Key, watermark: watermark, throttle: l.throttle}
 	node.label, node.changelog = spec.Label(), n.ReadsChangelog()
 	node.to, node.late = b.splitLate(to[spec.ID])
+	if n.CallsFunction() {
+		node.site = func() *callSite { return l.sites.of(n) }
+	}
 	if spec.View != nil {
 		node.labels = newLabelFinder(n.In[0].Columns)
 	}
