@@ -109,7 +109,7 @@ func TestFailedCallsOfAProcessFunction(t *testing.T) {
 	w := newWorkspace(t, "", nil)
 	w.Text = `create table t (k text, at timestamp, v text, watermark for at as at)
 			with (connector = 'file', url = 'DIR/in', watch = '1s');
-		create function f(table) returns table (v text, second int, calls int)
+		create function f(table) returns table (v text, at timestamp, calls int)
 			language python with (keep_state = true) as $$
 from datetime import timedelta
 def f(key, row):
@@ -117,7 +117,7 @@ def f(key, row):
     if v in ("bad", "timer"): raise ValueError("no, thanks")
     if v == "remind": key.timer = row.at + timedelta(seconds=2)
     key.state["calls"] = key.state.get("calls", 0) + 1
-    yield (v, key.now.second, key.state["calls"])
+    yield (v, row and row.at, key.state["calls"])
 $$;
 		create materialized view v as select * from f(table t partition by k order by at);
 		create materialized view other as select count(*) from t`
@@ -130,7 +130,7 @@ $$;
 	w.Expect(replay+" --lanes 3", 0, "Replayed 2 records")
 	w.Expect("dead-letters ls", 0, "There are no dead letters")
 	// The calls have the time of the watermark.
-	wantAnswer(w, "table j.v order by k, calls",
+	wantAnswer(w, "select k, v, extract(second from at)::int, calls from j.v order by k, calls",
 		"a,good,2,1 a,bad,20,2 b,remind,3,1 b,timer,20,2 c,remind,4,1 c,remind,19,2")
 	wantAnswer(w, "table j.other", "6")
 }

@@ -20,6 +20,8 @@ func (p *process) RetryRows(b *batch.Batch, out operator.Collector) (err error) 
 		if b, err = p.batched.withTimes(b, out); err != nil {
 			return err
 		}
+		p.batched.work.IsRetimed = true
+		defer func() { p.batched.work.IsRetimed = false }()
 	}
 	b = batch.Select(p.order.project(b), p.order.rows(b))
 	defer b.Release()

@@ -299,7 +299,7 @@ func (p *Process) appendOutput(b *udf.KeyedBatch, rows []byte) (err error) {
 				v, null, _ = types.NextElement(string(element))
 			}
 			if err == nil && b.Results[c].Name == b.TimeColumn {
-				if !null && v.Int != now {
+				if !null && v.Int != now && !b.IsRetimed {
 					err = fmt.Errorf("it is the event time of the result, because ORDER BY has its name, but %s is not "+
 						"key.now: give a column with another time another name", values[c])
 				}
