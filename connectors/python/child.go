@@ -86,7 +86,14 @@ type response struct {
 type child struct {
 	handler
 	definition  definition
-	interpreter *python.Interpreter // nil if none is running
+	threads     *python.Threads // nil if the child has an interpreter to itself
+	interpreter interpreter     // nil if none is running
+}
+
+// interpreter is a python.Interpreter, or a python.Thread.
+type interpreter interface {
+	Exchange(ctx context.Context, request []byte, timeout time.Duration) ([]byte, error)
+	Stop()
 }
 
 func (h handler) childFor(d definition) *child {
@@ -96,21 +103,33 @@ func (h handler) childFor(d definition) *child {
 
 // load imports the handler's module, unless it is loaded. A mistake in the module or in the arguments
 // is an error of kind Invalid.
-func (c *child) load(ctx context.Context) (err error) {
-	for attempt := 1; ; attempt++ {
-		if c.interpreter == nil {
-			if c.interpreter, err = python.Start(); err != nil {
-				return err
-			}
-		}
-		if err = c.interpreter.Define(ctx, c, func() any { return c.definition }); err == nil {
-			return nil
-		}
-		c.Close()
-		if !python.MayHaveBeenKilled(err, attempt) {
+func (c *child) load(ctx context.Context) error {
+	for attempt := 1; c.interpreter == nil; attempt++ {
+		if err := c.start(ctx); err != nil && !python.MayHaveBeenKilled(err, attempt) {
 			return c.failure(ctx, "handler "+c.class.Name, err)
 		}
 	}
+	return nil
+}
+
+func (c *child) start(ctx context.Context) error {
+	if c.threads != nil {
+		thread, err := c.threads.Start(ctx)
+		if err == nil {
+			c.interpreter = thread
+		}
+		return err
+	}
+	in, err := python.Start()
+	if err != nil {
+		return err
+	}
+	if err := in.Define(ctx, c, func() any { return c.definition }); err != nil {
+		in.Stop()
+		return err
+	}
+	c.interpreter = in
+	return nil
 }
 
 // call makes one request. An OSError is an error of kind Retry. Other exceptions have no kind, and
@@ -122,6 +141,10 @@ func (c *child) call(ctx context.Context, req request) (response, error) {
 	line, err := json.Marshal(req)
 	if err == nil {
 		line, err = c.interpreter.Exchange(ctx, line, c.timeout)
+	}
+	if errors.Is(err, python.ErrDisplaced) { // the split that is to blame counts the failure
+		c.Close()
+		return c.call(ctx, req)
 	}
 	var r response
 	if err == nil {
@@ -151,7 +174,7 @@ func (c *child) failure(ctx context.Context, subject string, err error) error {
 	return redacted
 }
 
-// Close stops the interpreter. It never fails.
+// Close stops the interpreter, or the thread. It never fails.
 func (c *child) Close() error {
 	if c.interpreter != nil {
 		c.interpreter.Stop()

@@ -3,7 +3,8 @@
 //
 // The class, called the handler, runs in the child processes of package internal/operators/python.
 // Each open split has a child, and so do each sink and the discovery of a source's splits. A child
-// makes one call at a time. docs/connectors/python.md specifies the contract of a handler.
+// makes one call at a time. The children of a source's splits are threads in a few interpreters.
+// docs/connectors/python.md specifies the contract of a handler.
 //
 // # Invariants
 //

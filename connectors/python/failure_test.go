@@ -34,9 +34,15 @@ func open(t *testing.T, options string) *drained {
 	source := sourceOf(t, declare(t, "(n bigint)", options))
 	schema, splits, err := source.Describe(t.Context(), connectors.DescribeRequest{})
 	check(t, err)
+	return openSplit(t, source, connectors.OpenRequest{Schema: schema, Split: splits[0]})
+}
+
+func openSplit(t *testing.T, source connectors.Source, req connectors.OpenRequest) *drained {
+	t.Helper()
 	d := &drained{}
-	env := connectors.Env{Now: func() time.Time { return time.Now().Add(time.Duration(d.skipped.Load())) }}
-	d.Reader, err = source.Open(t.Context(), connectors.OpenRequest{Env: env, Schema: schema, Split: splits[0]})
+	req.Now = func() time.Time { return time.Now().Add(time.Duration(d.skipped.Load())) }
+	var err error
+	d.Reader, err = source.Open(t.Context(), req)
 	check(t, err)
 	t.Cleanup(func() { d.Close() })
 	return d

@@ -30,8 +30,8 @@ type fetcher struct {
 // The wait after a failure doubles between these limits.
 const minBackoff, maxBackoff = 100 * time.Millisecond, 5 * time.Second
 
-func newFetcher(r *reader, s source, req connectors.OpenRequest, d decoder) *fetcher {
-	f := &fetcher{reader: r, child: s.newChild(), decoder: d, split: req.Split.ID, pollEvery: s.pollEvery}
+func newFetcher(r *reader, s source, req connectors.OpenRequest, c *child, d decoder) *fetcher {
+	f := &fetcher{reader: r, child: c, decoder: d, split: req.Split.ID, pollEvery: s.pollEvery}
 	f.position = cmp.Or(req.Position, req.Split.Start)
 	f.log = cmp.Or(req.Log, slog.New(slog.DiscardHandler))
 	if f.now = req.Now; f.now == nil {

@@ -45,11 +45,11 @@ type probe struct{ after, missing int }
 // ackGrace is how long Close waits for the last acknowledgment, which must follow any step in progress.
 const ackGrace = 5 * time.Second
 
-func startReader(ctx context.Context, s source, req connectors.OpenRequest, d decoder) *reader {
+func startReader(ctx context.Context, s source, req connectors.OpenRequest, c *child, d decoder) *reader {
 	r := &reader{changed: make(chan struct{}, 1), done: make(chan struct{})}
 	r.acknowledges = s.has("committed") && !connectors.IsDryRun(ctx)
 	ctx, r.cancel = context.WithCancel(context.WithoutCancel(ctx))
-	f := newFetcher(r, s, req, d)
+	f := newFetcher(r, s, req, c, d)
 	go func() {
 		defer close(r.done)
 		err := f.run(ctx)

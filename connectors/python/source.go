@@ -169,5 +169,20 @@ func (s source) Open(ctx context.Context, req connectors.OpenRequest) (connector
 	if err != nil {
 		return nil, err
 	}
-	return startReader(ctx, s, req, d), nil
+	c := s.newChild()
+	c.threads = python.NewThreads(c.definition)
+	if req.SharedClient != nil {
+		shared, err := req.SharedClient("threads", func() (io.Closer, error) { return sharedThreads{c.threads}, nil })
+		if err != nil {
+			return nil, err
+		}
+		c.threads = shared.(sharedThreads).Threads
+	}
+	return startReader(ctx, s, req, c, d), nil
 }
+
+// sharedThreads has the interpreters of a source's splits.
+type sharedThreads struct{ *python.Threads }
+
+// Close implements io.Closer. The interpreters have ended with the last reader.
+func (sharedThreads) Close() error { return nil }

@@ -1,6 +1,7 @@
 """Handlers whose input and output are files in a folder."""
 
 import asyncio
+import ctypes
 import json
 import os
 import time
@@ -203,3 +204,43 @@ class Picky(Files):
 
     def policy(self):
         return (self.folder.parent / "policy").read_text()
+
+
+class Neighbors(Faulty):
+    """The split "faulty" is Faulty. Any other has the numbers below its limit, which is the size of a file."""
+
+    def splits(self):
+        return ["faulty"]
+
+    def read(self, split, position):
+        if split == "faulty":
+            try:
+                yield from super().read(split, position)
+            finally:
+                self.marker.with_name("closed").touch()
+            return
+        position = position or 0
+        while True:
+            numbers = range(position, self.marker.with_name("limit").stat().st_size)
+            position += len(numbers)
+            yield [{"n": n} for n in numbers], position
+
+    def blocks(self):
+        self.marker.with_name("blocked").touch()
+        while self.marker.exists():
+            time.sleep(0.01)
+        return [], None
+
+    def holds_the_lock(self):
+        ctypes.PyDLL(None).sleep(1000)
+
+
+class AsyncNeighbors(Neighbors):
+    def __init__(self, **args):
+        super().__init__(**args)
+        self.loop = asyncio.get_event_loop()
+
+    async def read(self, split, position):
+        for step in super().read(split, position):
+            assert asyncio.get_running_loop() is self.loop
+            yield step

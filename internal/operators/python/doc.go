@@ -15,5 +15,6 @@
 // results that it has so far, and the remaining rows are sent again. The timeout therefore applies
 // to a row, regardless of the size of its batch.
 //
-// Every runner awaits the coroutines of the user's code, on the one event loop of runner/coroutines.py.
+// Every runner awaits the coroutines of the user's code, on the event loop of runner/coroutines.py.
+// Threads lets many runners share an interpreter, each with a thread and a loop of its own.
 package python

@@ -182,15 +182,20 @@ func (in *Interpreter) converse(ctx context.Context, request []byte, timeout tim
 	if !inTime {
 		in.interrupt()
 	}
+	return nil, in.lost(!inTime)
+}
+
+// lost stops an interpreter that has died or has been interrupted, and returns an ErrLost.
+func (in *Interpreter) lost(hasTimedOut bool) error {
 	frames := in.traceback()
 	in.Stop()
 	switch excess := in.excess.Load(); {
 	case excess > 0:
-		return nil, fmt.Errorf("%w has used %d MiB of memory, which is %w%s", ErrLost, excess>>20, ErrMemory, frames)
-	case !inTime:
-		return nil, fmt.Errorf("%w %w%s", ErrLost, errTimeout, frames)
+		return fmt.Errorf("%w has used %d MiB of memory, which is %w%s", ErrLost, excess>>20, ErrMemory, frames)
+	case hasTimedOut:
+		return fmt.Errorf("%w %w%s", ErrLost, errTimeout, frames)
 	}
-	return nil, fmt.Errorf("%w has died (%s)%s", ErrLost, in.process.ProcessState, frames)
+	return fmt.Errorf("%w has died (%s)%s", ErrLost, in.process.ProcessState, frames)
 }
 
 // send writes a line, and returns the next line of the interpreter with its end.
@@ -204,6 +209,8 @@ func (in *Interpreter) send(line []byte) ([]byte, error) {
 // interrupt makes the interpreter write its traceback, and exit.
 func (in *Interpreter) interrupt() {
 	_ = in.process.Process.Signal(syscall.SIGUSR1) // it may have exited
+	// An interpreter of Threads takes the signal only during a call.
+	_ = in.responses.SetDeadline(time.Now().Add(time.Second)) // the pipe may be closed
 }
 
 // traceback returns the innermost frames of the user's code that a dying interpreter has written. Each begins
@@ -215,6 +222,7 @@ func (in *Interpreter) traceback() (frames string) {
 	for line := range bytes.Lines(text) {
 		name, isFrame := bytes.CutPrefix(line, []byte(`  File "`))
 		isOwn := bytes.HasPrefix(name, []byte("<sabot>")) || bytes.HasPrefix(name, []byte("<string>"))
+		isOwn = isOwn || bytes.Contains(name, []byte(`/threading.py"`)) // it is the root of a thread's stack
 		if isFrame && !isOwn && strings.Count(frames, "\n") < maxFrames {
 			frames = "\n" + strings.TrimRight(string(line), "\n") + frames
 		}

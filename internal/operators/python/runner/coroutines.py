@@ -1,13 +1,14 @@
 """Awaits the user's coroutines.
 
-An interpreter has one event loop, so that a client in a global variable outlives a call. The loop runs only while
+A thread has one event loop, so that a client in a global variable outlives a call. The loop runs only while
 the job waits for a coroutine. Synchronous code runs outside it, and may start a loop of its own.
 """
 
 import functools
+import threading
 import warnings
 
-_loop = None
+_local = threading.local()
 
 
 @functools.lru_cache(maxsize=256)
@@ -17,20 +18,36 @@ def is_awaitable(kind):
 
 
 def event_loop():
-    global _loop
-    if _loop is None or _loop.is_closed():
+    loop = getattr(_local, "loop", None)
+    if loop is None or loop.is_closed():
         import asyncio  # which would double the time that an interpreter takes to start
 
-        try:
-            with warnings.catch_warnings():
-                warnings.simplefilter("ignore", DeprecationWarning)
-                _loop = asyncio.get_event_loop()  # a module may have bound its locks to this loop
-        except RuntimeError:  # there is none
-            _loop = None
-        if _loop is None or _loop.is_closed():
-            _loop = asyncio.new_event_loop()
-            asyncio.set_event_loop(_loop)
-    return _loop
+        if threading.current_thread() is threading.main_thread():
+            try:
+                with warnings.catch_warnings():
+                    warnings.simplefilter("ignore", DeprecationWarning)
+                    loop = asyncio.get_event_loop()  # a module may have bound its locks to this loop
+            except RuntimeError:  # there is none
+                loop = None
+        if loop is None or loop.is_closed():
+            loop = asyncio.new_event_loop()
+            asyncio.set_event_loop(loop)
+        _local.loop = loop
+    return loop
+
+
+def close_event_loop():
+    """Finalizes the asynchronous generators of a thread that ends, and closes its loop."""
+    loop = getattr(_local, "loop", None)
+    if loop is not None and not loop.is_closed():
+        import asyncio
+
+        async def finish():
+            await asyncio.sleep(0)  # a generator that has been dropped is closed by a task
+            await loop.shutdown_asyncgens()
+
+        loop.run_until_complete(finish())
+        loop.close()
 
 
 async def resolved(value):

@@ -59,6 +59,8 @@ def serve(requests):
                 response = {"error": describe(e)}
         else:
             response = runners[request["id"]].call(request)
+        if response is None:  # a thread responds
+            continue
         if not isinstance(response, str):  # otherwise it is JSON already
             response = json.dumps(response, separators=(",", ":"))
         try:
