@@ -67,6 +67,7 @@ type request struct {
 	Call     string              `json:"call"`
 	Split    connectors.SplitID  `json:"split,omitempty"`
 	Position connectors.Position `json:"position,omitempty"`
+	End      connectors.Position `json:"end,omitempty"`
 	Output   string              `json:"output,omitempty"`
 	Shape    *python.Shape       `json:"shape,omitempty"`
 	Rows     json.RawMessage     `json:"rows,omitempty"`
@@ -79,6 +80,8 @@ type response struct {
 	Transient bool
 	Methods   []string
 	Splits    []connectors.SplitID
+	End       connectors.Position
+	AtEnd     bool `json:"at_end"` // the position has reached the end in the request or the response
 	yield
 }
 

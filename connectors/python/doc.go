@@ -18,7 +18,8 @@
 //
 //	{"call": "methods"}                              ->  {"methods": [name, ...]}
 //	{"call": "splits"}                               ->  {"splits": [id, ...]}
-//	{"call": "read", "split", "position"}            ->  see yield
+//	{"call": "read", "split", "position", "end"}     ->  see yield; also {"at_end"}
+//	{"call": "end_position", "split", "position"}    ->  {"end", "at_end"}
 //	{"call": "committed", "split", "position"}       ->  {}
 //	{"call": "write", "output", "shape", "rows"}     ->  {}
 //	{"call": "write", "output", "arrow"}             ->  {}

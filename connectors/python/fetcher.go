@@ -18,11 +18,19 @@ type fetcher struct {
 	decoder   decoder
 	split     connectors.SplitID
 	pollEvery time.Duration
+	findsEnd  bool // the handler has the method end_position
 	log       *slog.Logger
 	now       func() time.Time // the job's clock, which measures connectors.Patience
 
 	position connectors.Position // after the last yield; the handler restarts there
+	lastStep int                 // which has yielded it
 	nextPoll time.Time
+
+	probe     int                 // the number of the last probe that the fetcher has noticed
+	probedAt  time.Time           // when it did
+	end       connectors.Position // of that probe; empty if unknown
+	hasWarned bool                // that the handler never catches up
+
 	// Acknowledgments have a series of their own, so that successful reads cannot hide their failures.
 	reads, acks failures
 }
@@ -32,6 +40,7 @@ const minBackoff, maxBackoff = 100 * time.Millisecond, 5 * time.Second
 
 func newFetcher(r *reader, s source, req connectors.OpenRequest, c *child, d decoder) *fetcher {
 	f := &fetcher{reader: r, child: c, decoder: d, split: req.Split.ID, pollEvery: s.pollEvery}
+	f.findsEnd = s.has("end_position")
 	f.position = cmp.Or(req.Position, req.Split.Start)
 	f.log = cmp.Or(req.Log, slog.New(slog.DiscardHandler))
 	if f.now = req.Now; f.now == nil {
@@ -47,8 +56,14 @@ func (f *fetcher) run(ctx context.Context) error {
 		r.mu.Lock()
 		committed, acknowledged := r.committed, r.acknowledged
 		closing, returned := r.closing, r.returned
-		isAhead, isProbing := r.ahead != nil, r.probe.missing > 0
+		isAhead, isProbing, probe := r.ahead != nil, r.probe.needsSteps(), r.probe.number
 		r.mu.Unlock()
+		if probe != f.probe {
+			f.probe, f.probedAt, f.end = probe, f.now(), ""
+		}
+		if !isProbing {
+			f.end = ""
+		}
 
 		var err error
 		switch untilPoll := f.nextPoll.Sub(clock.Real().Now()); {
@@ -58,11 +73,16 @@ func (f *fetcher) run(ctx context.Context) error {
 			return nil
 		case returned && acknowledged == f.position:
 			return io.EOF
-		case returned, isAhead:
+		case returned:
+			f.wait(ctx, time.Hour)
+		case isProbing && f.findsEnd && f.end == "":
+			err = f.retry(ctx, &f.reads, f.findEnd(ctx))
+		case isAhead:
 			f.wait(ctx, time.Hour)
 		case untilPoll > 0 && !isProbing:
 			f.wait(ctx, untilPoll)
 		default:
+			f.warnIfEndless(isProbing)
 			err = f.retry(ctx, &f.reads, f.step(ctx))
 		}
 		if err != nil {
@@ -95,7 +115,7 @@ func (f *fetcher) step(ctx context.Context) error {
 	r.mu.Unlock()
 
 	began := clock.Real().Now()
-	y, err := f.child.call(ctx, request{Call: "read", Split: f.split, Position: f.position})
+	y, err := f.child.call(ctx, request{Call: "read", Split: f.split, Position: f.position, End: f.end})
 	switch {
 	case err != nil:
 		return err
@@ -108,14 +128,45 @@ func (f *fetcher) step(ctx context.Context) error {
 	if next.Chunk, err = f.decoder.chunk(ctx, y.yield, f.position); err != nil {
 		return err
 	}
-	f.position = cmp.Or(y.Position, f.position)
+	f.position, f.lastStep = cmp.Or(y.Position, f.position), next.step
 	if next.isEmpty = len(y.Rows) == 0; next.isEmpty {
 		f.nextPoll = began.Add(f.pollEvery)
 	} else {
 		f.nextPoll, f.reads = time.Time{}, failures{}
 	}
-	r.announce(func() { r.ahead, r.caughtUp, r.outage = next, next.isEmpty, nil })
+	r.announce(func() {
+		r.ahead, r.caughtUp, r.outage = next, next.isEmpty, nil
+		f.noteEnd(y)
+	})
 	return nil
+}
+
+// findEnd asks the handler where its input ends now.
+func (f *fetcher) findEnd(ctx context.Context) error {
+	found, err := f.child.call(ctx, request{Call: "end_position", Split: f.split, Position: f.position})
+	if err != nil {
+		return err
+	}
+	f.end = found.End
+	f.reader.announce(func() { f.noteEnd(found) })
+	return nil
+}
+
+// noteEnd records that a response has reached the end of the probe, unless a later probe has replaced that.
+// The caller holds the reader's lock.
+func (f *fetcher) noteEnd(r response) {
+	if p := &f.reader.probe; r.AtEnd && p.number == f.probe {
+		p.isFetched, p.last = true, f.lastStep
+	}
+}
+
+// warnIfEndless names the remedy for a handler that may never catch up.
+func (f *fetcher) warnIfEndless(isProbing bool) {
+	if isProbing && !f.findsEnd && !f.hasWarned && f.reads.first.IsZero() && f.now().Sub(f.probedAt) > connectors.Patience {
+		f.hasWarned = true
+		f.log.Warn("a Python handler has not caught up; if read always has rows, give the class the method end_position",
+			"table", f.child.table, "split", f.split)
+	}
 }
 
 func (f *fetcher) acknowledge(ctx context.Context, position connectors.Position) error {

@@ -23,6 +23,7 @@ type reader struct {
 	closing bool
 
 	steps    int  // of the method read that have begun
+	taken    int  // the step whose chunk Read has returned last
 	caughtUp bool // the last step has yielded no rows
 	returned bool // the method has returned, but the split stays open for its last acknowledgment
 	outage   *connectors.Outage
@@ -39,8 +40,17 @@ type fetched struct {
 	isEmpty bool
 }
 
-// probe is reached when enough steps that began after it have yielded no rows.
-type probe struct{ after, missing int }
+// probe is reached when enough steps that began after it have yielded no rows. It is also reached with the
+// position that the method end_position has returned since. Nothing else can tell a busy input from a backlog.
+type probe struct {
+	number         int
+	after, missing int
+	isFetched      bool // the fetcher has reached that position, with the step last
+	last           int
+}
+
+// needsSteps reports whether the fetcher has yet to reach the end.
+func (p probe) needsSteps() bool { return p.missing > 0 && !p.isFetched }
 
 // ackGrace is how long Close waits for the last acknowledgment, which must follow any step in progress.
 const ackGrace = 5 * time.Second
@@ -80,7 +90,7 @@ func (r *reader) Read(ctx context.Context) (connectors.Chunk, error) {
 	if next == nil {
 		return connectors.Chunk{}, r.failure
 	}
-	r.ahead = nil
+	r.ahead, r.taken = nil, next.step
 	if next.isEmpty && next.step > r.probe.after && r.probe.missing > 0 {
 		r.probe.missing--
 	}
@@ -101,7 +111,7 @@ func (r *reader) ProbeEnd() {
 	defer r.mu.Unlock()
 	// A handler may yield the rows of a query, and then no rows because that was all. If the probe falls
 	// between the two, the first empty yield describes the past.
-	r.probe = probe{after: r.steps, missing: 2}
+	r.probe = probe{number: r.probe.number + 1, after: r.steps, missing: 2}
 	if r.steps == 0 {
 		r.probe.missing = 1
 	}
@@ -112,7 +122,7 @@ func (r *reader) ProbeEnd() {
 func (r *reader) ReachedEnd() bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.probe.missing == 0 || r.returned
+	return r.probe.missing == 0 || r.returned || (r.probe.isFetched && r.taken >= r.probe.last)
 }
 
 // Lag implements connectors.Lagger. It needs no expiry, because each step has a timeout.

@@ -244,3 +244,33 @@ class AsyncNeighbors(Neighbors):
         for step in super().read(split, position):
             assert asyncio.get_running_loop() is self.loop
             yield step
+
+
+class Endless:
+    """Always has a row. The input has as many numbers as a file has bytes, and negative ones fill the gaps."""
+
+    def __init__(self, path):
+        self.path = Path(path)
+
+    def read(self, split, position):
+        n, fillers = position or (0, 0)
+        while True:
+            time.sleep(0.001)
+            if n < self.path.stat().st_size:
+                n += 1
+                yield [{"n": n}], (n, fillers)
+            else:
+                fillers += 1
+                yield [{"n": -fillers}], (n, fillers)
+
+    def end_position(self, split, position):
+        return self.path.stat().st_size, 0
+
+
+class Unordered:
+    def read(self, split, position):
+        while True:
+            yield [{"n": 1}], {"page": 1}
+
+    def end_position(self, split, position):
+        return {"page": 2}

@@ -66,6 +66,18 @@ def dump_position(position):
     return text
 
 
+def is_at(position, end):
+    """Reports whether a position has reached an end. Both are JSON texts, so that a tuple is like a list."""
+    position, end = json.loads(position), json.loads(end)
+    if end is None or position is None:
+        return end is None
+    try:
+        return position >= end
+    except TypeError:
+        raise ContractError(f"with end_position, positions must be numbers, strings or lists of those, but "
+                            f"{position!r:.60} cannot be compared with the end {end!r:.60}") from None
+
+
 class Runner:
     def __init__(self, definition):
         name, method = definition["handler"]["name"], definition["requires"]
@@ -87,7 +99,8 @@ class Runner:
 
     def call(self, request):
         if request["call"] == "methods":
-            return {"methods": [m for m in ("splits", "committed", "refuse") if hasattr(self.handler, m)]}
+            optional = "splits", "committed", "end_position", "refuse"
+            return {"methods": [m for m in optional if hasattr(self.handler, m)]}
         try:
             if self.instance is None:
                 self.instance = self.handler(**self.args)
@@ -134,8 +147,13 @@ class Runner:
             response = self.dump_rows(rows)
             if rows or position is not None:  # "yield [], None" cannot mean to start over
                 response["position"] = dump_position(position)
+                response["at_end"] = "end" in request and is_at(response["position"], request["end"])
             return response
         return {"ended": True}
+
+    def end_position(self, request):
+        end = dump_position(result_of(self.instance.end_position(*self.place(request))))
+        return {"end": end, "at_end": is_at(request.get("position", "null"), end)}
 
     def dump_rows(self, rows):
         texts, deletes, problems = [], {}, {}
