@@ -12,6 +12,7 @@ from pymongo.errors import ConnectionFailure, CursorNotFound
 import sabot_stream as sabot
 
 BATCH = 1000
+COPYING, FOLLOWING = 0, 1
 
 
 def row_of(key, document):
@@ -22,7 +23,7 @@ def row_of(key, document):
 
 
 class Collection:
-    """The position has the stream's resume token, and during the copy also the last id."""
+    """A position is [COPYING, token, last id] or [FOLLOWING, token]. Resume tokens sort by time."""
 
     def __init__(self, url, database, collection):
         client = MongoClient(url, readConcernLevel="majority", serverSelectionTimeoutMS=10_000)
@@ -31,17 +32,23 @@ class Collection:
     def read(self, split, position):
         try:
             # The stream begins before the copy, so it repairs any row that changes meanwhile.
-            position = position or {"token": self.current_token(), "copied": None}
-            if "copied" in position:
-                yield from self.copy(position["token"], position["copied"])
-            yield from self.follow(position["token"])
+            phase, token, *last = position or [COPYING, self.current_token(), None]
+            if phase == COPYING:
+                yield from self.copy(token, *last)
+            yield from self.follow(token)
         except (ConnectionFailure, CursorNotFound) as e:
+            raise sabot.Retry(str(e)) from e
+
+    def end_position(self, split, position):
+        try:
+            return [FOLLOWING, self.current_token()]
+        except ConnectionFailure as e:
             raise sabot.Retry(str(e)) from e
 
     def current_token(self):
         with self.collection.watch(max_await_time_ms=1) as stream:
             stream.try_next()
-            return stream.resume_token
+            return stream.resume_token["_data"]
 
     def copy(self, token, last):
         while True:
@@ -51,10 +58,11 @@ class Collection:
             if not documents:
                 return
             last = json_util.dumps(documents[-1]["_id"], json_options=json_util.CANONICAL_JSON_OPTIONS)
-            yield [row_of(d["_id"], d) for d in documents], {"token": token, "copied": last}
+            yield [row_of(d["_id"], d) for d in documents], [COPYING, token, last]
 
     def follow(self, token):
-        with self.collection.watch(resume_after=token, full_document="updateLookup", max_await_time_ms=200) as stream:
+        after = {"_data": token}
+        with self.collection.watch(resume_after=after, full_document="updateLookup", max_await_time_ms=200) as stream:
             rows, due = [], time.monotonic() + 0.2
             while True:
                 change = stream.try_next()
@@ -64,5 +72,5 @@ class Collection:
                     rows.append(row_of(change["documentKey"]["_id"], change.get("fullDocument")))
                 # Under constant writes there is always another change, so the time is limited too.
                 if not change or len(rows) == BATCH or time.monotonic() > due:
-                    yield rows, {"token": stream.resume_token}
+                    yield rows, [FOLLOWING, stream.resume_token["_data"]]
                     rows, due = [], time.monotonic() + 0.2

@@ -64,6 +64,7 @@ type recipe struct {
 	*testing.T
 	*conntest.ChaosJob
 	name, bucket string
+	findsEnd     bool // the handler has end_position, so it catches up although the producer never pauses
 }
 
 func newRecipe(t *testing.T, name string) *recipe {
@@ -76,7 +77,7 @@ func newRecipe(t *testing.T, name string) *recipe {
 	t.Setenv("PYTHONDONTWRITEBYTECODE", "1")
 	t.Setenv("INPUT", t.TempDir())
 	bucket := t.TempDir()
-	return &recipe{t, conntest.NewChaosJob(t, name, "--bucket", bucket), name, bucket}
+	return &recipe{t, conntest.NewChaosJob(t, name, "--bucket", bucket), name, bucket, name == "mongo"}
 }
 
 // system returns the command that calls a function of testdata/systems.py.
@@ -119,6 +120,9 @@ func (r *recipe) disturb(producer string, progress func() string, canOverlap boo
 		}
 	}
 	r.InjectFaults(await)
+	if r.findsEnd {
+		r.catchUp()
+	}
 	if canOverlap {
 		frozen := r.start()
 		await(0)
