@@ -20,7 +20,7 @@ const maxForeignKeys = 4 << 20
 // without the run's header.
 func (s *Sink) audit(ctx context.Context, run string) error {
 	seed, foreign := maphash.MakeSeed(), map[uint64]bool{}
-	err := s.scanCommitted(ctx, 0, func(r *kgo.Record) bool {
+	err := s.scanCommitted(ctx, s.Topic, 0, func(r *kgo.Record) bool {
 		key := maphash.Bytes(seed, r.Key) + uint64(r.Partition) // compaction works per partition
 		if r.Key == nil || r.Value == nil || hasHeader(r, runHeader, run) {
 			delete(foreign, key)
@@ -44,8 +44,12 @@ func (s *Sink) audit(ctx context.Context, run string) error {
 func withRunHeader(run string, send func(*kgo.Record)) func(*kgo.Record) {
 	headers := []kgo.RecordHeader{{Key: runHeader, Value: []byte(run)}} // full, so that an append copies it
 	return func(r *kgo.Record) {
-		if r.Value != nil {
+		switch {
+		case r.Value == nil: // a tombstone belongs to no run
+		case r.Headers == nil:
 			r.Headers = headers
+		default:
+			r.Headers = append(r.Headers, headers...)
 		}
 		send(r)
 	}

@@ -98,24 +98,29 @@ func (s *Sink) checkTopic(ctx context.Context, req connectors.InspectRequest) (i
 	case err != nil:
 		return identity, err
 	case s.mirrored != nil && req.Published && !req.Moved: // Publish may have created another topic, or will do so
-		_, err = s.ensureTopic(trial)
+		_, err = s.ensureTopics(trial)
 		return identity, err
 	case s.mirrored != nil, !dryrun.Active(ctx):
-		return s.ensureTopic(ctx)
+		return s.ensureTopics(ctx)
 	}
 	if len(req.Identity.Objects) == 0 {
 		return identity, nil // there is nothing to compare, and Probe does the rest
 	}
-	identity, err = s.ensureTopic(ctx)
-	if err == nil && len(identity.Objects) == 0 { // a start would create a topic with another id
-		err = connectors.Changed(connectors.Replaced, req.Identity.Objects[0].Name, "it no longer exists")
+	identity, err = s.ensureTopics(ctx)
+	if err != nil {
+		return identity, err
 	}
-	return identity, err
+	for _, topic := range s.allTopics() {
+		if hasTopic(req.Identity, topic) && !hasTopic(identity, topic) { // a start would create it with another id
+			return identity, connectors.Changed(connectors.Replaced, objectName(topic), "it no longer exists")
+		}
+	}
+	return identity, nil
 }
 
 // Probe implements connectors.Prober.
 func (s *Sink) Probe(ctx context.Context, env connectors.Env) error {
-	_, err := s.ensureTopic(ctx)
+	_, err := s.ensureTopics(ctx)
 	if sabot.KindOf(err) == sabot.Retry {
 		return err
 	}
@@ -169,8 +174,8 @@ func brokerConfigs(ctx context.Context, admin *kadm.Client) (count int, settings
 	return len(brokers), settings
 }
 
-// ensureTopic checks the topic and its permissions. It creates a missing topic if Create is set.
-func (s *Sink) ensureTopic(ctx context.Context) (identity connectors.Identity, err error) {
+// ensureTopics checks the topics and their permissions. It creates the missing ones if Create is set.
+func (s *Sink) ensureTopics(ctx context.Context) (identity connectors.Identity, err error) {
 	client, err := s.connection().dial(ctx, nil) // errors are returned
 	if err != nil {
 		return identity, err
@@ -179,28 +184,38 @@ func (s *Sink) ensureTopic(ctx context.Context) (identity connectors.Identity, e
 	if err := s.connection().ping(ctx, client); err != nil {
 		return identity, err
 	}
+	for _, topic := range s.allTopics() {
+		t, err := s.ensureTopic(ctx, kadm.NewClient(client), topic)
+		identity.Objects = append(identity.Objects, topicObject(t)...)
+		if err != nil {
+			return identity, err
+		}
+	}
+	return identity, nil
+}
+
+func (s *Sink) ensureTopic(ctx context.Context, admin *kadm.Client, topic string) (kadm.TopicDetail, error) {
 	// Request the authorized operations too, to detect a missing ACL without writing a record.
-	admin := kadm.NewClient(client)
-	topics, err := admin.ListTopics(kadm.WithAuthorizedOps(ctx), s.Topic)
-	t := topics[s.Topic]
+	topics, err := admin.ListTopics(kadm.WithAuthorizedOps(ctx), topic)
+	t := topics[topic]
 	if err == nil {
 		err = t.Err
 	}
 	switch {
 	case errors.Is(err, kerr.UnknownTopicOrPartition) && s.Create != nil:
-		t, err = s.create(ctx, admin)
+		t, err = s.create(ctx, admin, topic)
 	case errors.Is(err, kerr.UnknownTopicOrPartition):
 		err = fmt.Errorf("topic %q does not exist: set create = true, or create it with this command:\n  "+
-			"kafka-topics.sh --bootstrap-server %s --create --topic %s%s", s.Topic, s.Brokers[0], s.Topic,
+			"kafka-topics.sh --bootstrap-server %s --create --topic %s%s", topic, s.Brokers[0], topic,
 			s.createOptions())
 	case err != nil:
-		err = fmt.Errorf("look up topic %q: %w", s.Topic, explain(err, permDescribe, s.Topic))
+		err = fmt.Errorf("look up topic %q: %w", topic, explain(err, permDescribe, topic))
 	case len(t.AuthorizedOperations) > 0 && !slices.Contains(t.AuthorizedOperations, kmsg.ACLOperationWrite):
-		err = denied(permWrite, s.Topic)
+		err = denied(permWrite, topic)
 	case s.Compacted:
-		err = checkCompacted(ctx, admin, s.Topic)
+		err = checkCompacted(ctx, admin, topic)
 	}
-	return connectors.Identity{Objects: topicObject(t)}, startupError(err)
+	return t, startupError(err)
 }
 
 func (s *Sink) createOptions() string {
@@ -210,8 +225,8 @@ func (s *Sink) createOptions() string {
 	return ""
 }
 
-// create creates the topic. The result has its name and, if this process has created it, its id.
-func (s *Sink) create(ctx context.Context, admin *kadm.Client) (kadm.TopicDetail, error) {
+// create creates a topic. The result has its name and, if this process has created it, its id.
+func (s *Sink) create(ctx context.Context, admin *kadm.Client, topic string) (kadm.TopicDetail, error) {
 	// -1 selects the broker default.
 	partitions, replication := int32(cmp.Or(s.Create.Partitions, -1)), int16(cmp.Or(s.Create.Replication, -1))
 	var configs map[string]*string
@@ -221,17 +236,17 @@ func (s *Sink) create(ctx context.Context, admin *kadm.Client) (kadm.TopicDetail
 	create := admin.CreateTopics
 	if dryrun.Active(ctx) {
 		create = admin.ValidateCreateTopics
-		dryrun.Note(ctx, "topic %q does not exist, so the job will create it", s.Topic)
+		dryrun.Note(ctx, "topic %q does not exist, so the job will create it", topic)
 	}
-	all, err := create(ctx, partitions, replication, configs, s.Topic)
-	resp := all[s.Topic]
-	created := kadm.TopicDetail{Topic: s.Topic, ID: resp.ID}
+	all, err := create(ctx, partitions, replication, configs, topic)
+	resp := all[topic]
+	created := kadm.TopicDetail{Topic: topic, ID: resp.ID}
 	err = cmp.Or(err, resp.Err)
 	if errors.Is(err, kerr.TopicAlreadyExists) { // another process was faster
 		return created, nil
 	}
 	if err != nil {
-		return created, fmt.Errorf("create topic %q: %w %s", s.Topic, explain(err, permCreate, s.Topic), resp.ErrMessage)
+		return created, fmt.Errorf("create topic %q: %w %s", topic, explain(err, permCreate, topic), resp.ErrMessage)
 	}
 	return created, nil
 }

@@ -2,10 +2,6 @@ package kafka
 
 import (
 	"context"
-	"encoding/base64"
-	"encoding/json"
-	"strings"
-	"unicode/utf8"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
@@ -16,7 +12,8 @@ import (
 	"github.com/sabot-stream/sabot/formats/debezium"
 )
 
-// Metadata columns. A source provides them only if its schema declares them.
+// Metadata columns. A source provides them only if its schema declares them. In the rows of a sink, the
+// first four set that part of a record.
 const (
 	KeyColumn       = "_key"       // any type; see Source.KeyFormat
 	HeadersColumn   = "_headers"   // string: a JSON object
@@ -139,28 +136,4 @@ func (d *decoder) appendMetadata(ctx context.Context, to *batch.Builder, rec *re
 		to.AppendInt(d.offset, rec.offset)
 	}
 	return nil
-}
-
-// headersJSON returns a record's headers as a JSON object. Values that are not UTF-8 are
-// base64-encoded. For a repeated name the last value wins, as in most clients.
-func headersJSON(rec *record) ([]byte, error) {
-	if rec.nHeaders == 0 {
-		return []byte("{}"), nil
-	}
-	values := map[string]any{}
-	err := rec.eachHeader(func(name, value []byte) {
-		n := strings.ToValidUTF8(string(name), "\uFFFD")
-		switch {
-		case value == nil:
-			values[n] = nil
-		case utf8.Valid(value):
-			values[n] = string(value)
-		default:
-			values[n] = base64.StdEncoding.EncodeToString(value)
-		}
-	})
-	if err != nil {
-		return nil, err
-	}
-	return json.Marshal(values)
 }

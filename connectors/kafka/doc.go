@@ -28,6 +28,9 @@
 // The rows and the number commit atomically, so a successor knows whether to skip the output, and
 // the brokers fence zombies. An [Immediate] sink uses no transactions and delivers at least once.
 //
+// A transaction may span the topics of [Sink.Topics]. The list is fixed, so that recovery knows where to
+// look for open transactions and for lost outputs. All offsets are stored for [Sink.Topic].
+//
 // The sink of a mirrored table is compacted, and shares its clients with the other tables; see
 // mirror.go. It may keep deleted rows; see softdelete.go.
 package kafka

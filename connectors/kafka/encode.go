@@ -3,6 +3,7 @@ package kafka
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
@@ -23,7 +24,7 @@ const (
 
 // encoder turns rows into records.
 type encoder struct {
-	topic        string
+	envelope     envelope
 	value, key   formats.Encoder
 	values, keys projection
 	op           int  // index of OpColumn, or -1 for an append-only sink
@@ -67,7 +68,7 @@ func (p projection) of(rows arrow.RecordBatch) arrow.RecordBatch {
 
 // newEncoder returns an Invalid error if the format cannot represent a column.
 func newEncoder(ctx context.Context, s *Sink, rows *arrow.Schema) (*encoder, error) {
-	e := &encoder{topic: s.Topic, op: -1, debezium: s.Debezium, compacted: s.Compacted}
+	e := &encoder{envelope: s.envelopeOf(rows), op: -1, debezium: s.Debezium, compacted: s.Compacted}
 	e.marks = mirroring.MarksIn(rows, s.mirrored)
 	var values, keys []int
 	for i, f := range rows.Fields() {
@@ -75,14 +76,20 @@ func newEncoder(ctx context.Context, s *Sink, rows *arrow.Schema) (*encoder, err
 			e.op = i
 			continue
 		}
-		values = append(values, i)
+		if !e.envelope.has(i) {
+			values = append(values, i)
+		}
 	}
-	// The key was checked at the job's first start, but may have been changed since.
-	if err := invalid(s.checkKey(rows)); err != nil {
+	// The columns were checked at the job's first start, but may have been changed since.
+	if err := invalid(append(s.checkKey(rows), s.checkEnvelope(rows)...)); err != nil {
 		return nil, err
 	}
-	for _, k := range s.Key {
+	for _, k := range s.keyColumns(rows) {
 		keys = append(keys, rows.FieldIndices(k)...)
+	}
+	if _, isRaw := s.format().(formats.Raw); isRaw && len(values) > 1 && s.mirrored == nil {
+		// A raw value has room for one column, so it cannot repeat the key.
+		values = slices.DeleteFunc(values, func(i int) bool { return slices.Contains(keys, i) })
 	}
 	e.values = project(rows, values)
 	topic := formats.Topic{Name: s.Topic, Lossless: s.mirrored != nil}
@@ -149,6 +156,9 @@ func (e *encoder) encode(ctx context.Context, rows arrow.RecordBatch, deletes bo
 		return err
 	}
 	records := make([]kgo.Record, rows.NumRows())
+	if err := e.envelope.fill(records, rows); err != nil {
+		return err
+	}
 	for i := range records {
 		r := &records[i]
 		if keys != nil {

@@ -41,7 +41,7 @@ func (s *Sink) fenceRun(ctx context.Context, job, instance, run string) error {
 		return err
 	}
 	defer client.Close()
-	t, err := lookUp(ctx, client, s.Topic)
+	topics, err := lookUpAll(ctx, client, s.allTopics())
 	if err != nil {
 		return err
 	}
@@ -67,10 +67,10 @@ func (s *Sink) fenceRun(ctx context.Context, job, instance, run string) error {
 			continue
 		}
 		txn := transactionalPrefix(job, instance) + sinkAndRange
-		p := &publisher{client: client, txn: txn, group: group, topic: s.Topic, topicID: t.ID}
+		p := &publisher{client: client, txn: txn, group: group, topic: s.Topic, topicID: topics[s.Topic].ID}
 		pending, err := p.pending(ctx)
 		if pending {
-			err = p.recoverTransaction(ctx, t.Partitions.Numbers())
+			err = p.recoverTransaction(ctx, topics.TopicsSet())
 		}
 		if err != nil {
 			return err

@@ -35,7 +35,7 @@ func (s *Immediate) Inspect(ctx context.Context, req connectors.InspectRequest) 
 
 // Probe implements connectors.Prober.
 func (s *Immediate) Probe(ctx context.Context, _ connectors.Env) error {
-	_, err := (*Sink)(s).ensureTopic(ctx)
+	_, err := (*Sink)(s).ensureTopics(ctx)
 	return err
 }
 
@@ -93,7 +93,8 @@ func (s *Immediate) open(ctx context.Context) (*kgo.Client, error) {
 	defer s.mu.Unlock()
 	if s.client == nil {
 		sink := (*Sink)(s)
-		client, err := sink.connection().dial(ctx, s.log.Load(), sink.producer(sink.maxBytes()+batchOverhead)...)
+		maxBatch := func(string) int { return sink.maxBytes() + batchOverhead }
+		client, err := sink.connection().dial(ctx, s.log.Load(), sink.producer(maxBatch)...)
 		if err != nil {
 			return nil, fmt.Errorf("write to topic %q: %w", s.Topic, err)
 		}

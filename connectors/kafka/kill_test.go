@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -22,6 +23,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/testutil/servertest"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/run"
+	"github.com/sabot-stream/sabot/sqljob"
 )
 
 // TestMain runs a job instead of the tests if this is a process of conntest.ChaosJob.
@@ -29,6 +31,8 @@ func TestMain(m *testing.M) {
 	switch os.Getenv(conntest.JobVariable) {
 	case "relay":
 		run.Main(relay)
+	case "router":
+		run.Main(router)
 	case "backfill":
 		run.Main(backfill)
 	}
@@ -64,17 +68,34 @@ func relay(p relayParams) *sabot.Job {
 	return job
 }
 
+// router is like relay, but sends every other row of a writer to the topic odd.
+func router(p relayParams) *sabot.Job {
+	return sqljob.Parse("router.sql", strings.ReplaceAll(`
+		create table src (writer bigint, n bigint, _timestamp timestamptz) with (KAFKA, topic = 'in', discover = '200ms');
+		create table dst with (KAFKA, topic = 'out', topics = 'odd');
+		insert into dst select *, writer as _key, case when n % 2 = 1 then 'odd' end as _topic,
+			jsonb_build_object('n', n) as _headers from src`,
+		"KAFKA", "connector = 'kafka', brokers = '"+strings.Split(p.Brokers, ",")[0]+"'"), nil, kafka.Connector())
+}
+
+// topicsOf lists the topics in which the rows of a writer take turns, by job.
+var topicsOf = map[string][]string{"relay": {"out"}, "router": {"out", "odd"}}
+
 // disturb runs processes of a job, and kills some of them. At some point it calls grow, which adds a
 // partition. The processes that it returns run on.
 type disturb func(t *testing.T, v *conntest.ChaosJob, grow func()) []*exec.Cmd
 
 // Processes are killed and frozen at random moments while rows arrive, and a partition is added. In
 // the end the topic has every row once, and each writer's rows in order.
-func TestExactlyOnce(t *testing.T) {
+func TestExactlyOnce(t *testing.T) { testExactlyOnce(t, "relay") }
+
+func TestExactlyOnceInSeveralTopics(t *testing.T) { testExactlyOnce(t, "router") }
+
+func testExactlyOnce(t *testing.T, job string) {
 	tier.Integration(t)
 	t.Run("kfake", func(t *testing.T) {
 		brokers := cluster(t, 1).ListenAddrs()
-		exactlyOnce(t, brokers, killed(brokers, func() {}))
+		exactlyOnce(t, job, brokers, killed(brokers, func() {}))
 	})
 	t.Run("Apache Kafka", func(t *testing.T) {
 		k := apacheKafka(t)
@@ -84,20 +105,20 @@ func TestExactlyOnce(t *testing.T) {
 				t.Fatal(err)
 			}
 		})
-		exactlyOnce(t, []string{k.Addr}, func(t *testing.T, v *conntest.ChaosJob, grow func()) []*exec.Cmd {
+		exactlyOnce(t, job, []string{k.Addr}, func(t *testing.T, v *conntest.ChaosJob, grow func()) []*exec.Cmd {
 			for _, cmd := range killed(t, v, grow) {
 				v.Kill(cmd)
 			}
 			return rescaled(t, v, grow)
 		})
 	})
-	t.Run("workers", func(t *testing.T) { exactlyOnce(t, cluster(t, 1).ListenAddrs(), rescaled) })
+	t.Run("workers", func(t *testing.T) { exactlyOnce(t, job, cluster(t, 1).ListenAddrs(), rescaled) })
 }
 
 // The test above would notice a sink that ignores the number of the last output.
 func TestExactlyOnceNeedsTheNumber(t *testing.T) {
 	brokers := []string{apacheKafka(t).Addr}
-	got, sent := relayed(t, brokers, killedAfterPublishing(brokers), "--ignore-numbers")
+	got, sent := relayed(t, "relay", brokers, killedAfterPublishing(brokers), "--ignore-numbers")
 	rows := map[string]bool{}
 	for _, r := range got {
 		rows[string(r.Value)] = true
@@ -222,7 +243,8 @@ func (f *firstFailure) get() error {
 }
 
 // relayed returns the records that a disturbed job has copied, and how many each writer has sent.
-func relayed(t *testing.T, brokers []string, disturb disturb, args ...string) (got []*kgo.Record, sent []int64) {
+func relayed(t *testing.T, job string, brokers []string, disturb disturb, args ...string) (
+	got []*kgo.Record, sent []int64) {
 	t.Helper()
 	client, err := kgo.NewClient(kgo.SeedBrokers(brokers...), kgo.RecordPartitioner(kgo.ManualPartitioner()),
 		kgo.ProducerLinger(5*time.Millisecond), kgo.MetadataMinAge(50*time.Millisecond))
@@ -232,13 +254,17 @@ func relayed(t *testing.T, brokers []string, disturb disturb, args ...string) (g
 	defer client.Close()
 	admin := kadm.NewClient(client)
 	const partitions = 3
-	for topic, n := range map[string]int32{"in": partitions, "out": 4} {
+	sizes := map[string]int32{"in": partitions}
+	for _, topic := range topicsOf[job] {
+		sizes[topic] = 4
+	}
+	for topic, n := range sizes {
 		if _, err := admin.CreateTopic(t.Context(), n, 1, nil, topic); err != nil {
 			t.Fatal(err)
 		}
 		kafka.AwaitTopic(t, admin, topic)
+		t.Cleanup(func() { deleteTopics(t, brokers, topic) })
 	}
-	t.Cleanup(func() { deleteTopics(t, brokers, "in", "out") })
 
 	// Each writer has a partition. The last one appears while the job runs.
 	var writers atomic.Int64
@@ -264,7 +290,7 @@ func relayed(t *testing.T, brokers []string, disturb disturb, args ...string) (g
 		}
 	}()
 
-	v := conntest.NewChaosJob(t, "relay", append(args, "--brokers", strings.Join(brokers, ","))...)
+	v := conntest.NewChaosJob(t, job, append(args, "--brokers", strings.Join(brokers, ","))...)
 	running := disturb(t, v, func() {
 		if writers.Load() > partitions {
 			return
@@ -292,7 +318,10 @@ func relayed(t *testing.T, brokers []string, disturb disturb, args ...string) (g
 		t.Fatal(err)
 	}
 	for end := time.Now().Add(tier.Timeout); int64(len(got)) < total(sent) && time.Now().Before(end); {
-		got = records(t, brokers, "out")
+		got = nil
+		for _, topic := range topicsOf[job] {
+			got = append(got, records(t, brokers, topic)...)
+		}
 	}
 	if int64(len(got)) < total(sent) {
 		logTransactions(t, admin, "out")
@@ -331,22 +360,26 @@ func total(sent []int64) (n int64) {
 	return n
 }
 
-func exactlyOnce(t *testing.T, brokers []string, disturb disturb) {
+func exactlyOnce(t *testing.T, job string, brokers []string, disturb disturb) {
 	t.Helper()
-	got, sent := relayed(t, brokers, disturb)
-	next := make([]int64, len(sent))
+	got, sent := relayed(t, job, brokers, disturb)
+	topics := topicsOf[job]
+	next := map[string][]int64{} // by topic and writer
+	for i, topic := range topics {
+		next[topic] = slices.Repeat([]int64{int64(i)}, len(sent))
+	}
 	problems := 0
 	for _, r := range got {
 		var w, n int64
 		if _, err := fmt.Sscanf(string(r.Value), `{"writer":%d,"n":%d}`, &w, &n); err != nil {
 			t.Fatalf("%s: %v", r.Value, err)
 		}
-		if n != next[w] {
+		if n != next[r.Topic][w] {
 			if problems++; problems < 10 {
-				t.Errorf("writer %d: row %d follows row %d", w, n, next[w]-1)
+				t.Errorf("writer %d: topic %s has row %d, want %d", w, r.Topic, n, next[r.Topic][w])
 			}
 		}
-		next[w] = n + 1
+		next[r.Topic][w] = n + int64(len(topics))
 	}
 	if int64(len(got)) != total(sent) || problems > 0 {
 		t.Errorf("the topic has %d rows, want %d; %d are out of order", len(got), total(sent), problems)

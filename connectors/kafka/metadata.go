@@ -3,6 +3,7 @@ package kafka
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -22,11 +23,35 @@ func lookUp(ctx context.Context, client *kgo.Client, topic string) (kadm.TopicDe
 	return topics[topic], nil
 }
 
+// lookUpAll is lookUp for several topics.
+func lookUpAll(ctx context.Context, client *kgo.Client, names []string) (kadm.TopicDetails, error) {
+	topics, err := kadm.NewClient(client).ListTopics(ctx, names...)
+	if err == nil && topics.Error() == nil {
+		return topics, nil
+	}
+	// The error of a denied request does not name its topic.
+	topics = kadm.TopicDetails{}
+	for _, name := range names {
+		if topics[name], err = lookUp(ctx, client, name); err != nil {
+			return nil, err
+		}
+	}
+	return topics, nil
+}
+
 func listed(offsets kadm.ListedOffsets, err error) (kadm.ListedOffsets, error) {
 	if err == nil {
 		err = offsets.Error()
 	}
 	return offsets, err
+}
+
+// identityOf returns the identity of some topics.
+func identityOf(topics kadm.TopicDetails) (identity connectors.Identity) {
+	for _, t := range topics.Sorted() {
+		identity.Objects = append(identity.Objects, topicObject(t)...)
+	}
+	return identity
 }
 
 // topicObject returns the part of an identity that stands for a topic. It is empty if the brokers are too
@@ -35,5 +60,11 @@ func topicObject(t kadm.TopicDetail) []connectors.Object {
 	if versionOf(t.ID) == "" {
 		return nil
 	}
-	return []connectors.Object{{Name: fmt.Sprintf("topic %q", t.Topic), ID: versionOf(t.ID)}}
+	return []connectors.Object{{Name: objectName(t.Topic), ID: versionOf(t.ID)}}
+}
+
+func objectName(topic string) string { return fmt.Sprintf("topic %q", topic) }
+
+func hasTopic(identity connectors.Identity, topic string) bool {
+	return slices.ContainsFunc(identity.Objects, func(o connectors.Object) bool { return o.Name == objectName(topic) })
 }

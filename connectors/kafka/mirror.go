@@ -46,6 +46,7 @@ func (s *Sink) Mirroring(target connectors.MirrorTarget) connectors.Sink {
 	return &Sink{
 		Brokers: s.Brokers, TLS: s.TLS, SASL: s.SASL,
 		Topic: topicName(target.Expand(s.Topic)), Key: target.Key, Create: cmp.Or(s.Create, &NewTopic{}),
+		Topics: s.Topics, // validate refuses them
 		Format: s.Format, KeyFormat: s.KeyFormat, Compacted: true, Debezium: s.Debezium,
 		Compression: s.Compression, MaxBytes: s.MaxBytes,
 		mirrored: &target, pool: s.pool,
@@ -107,7 +108,7 @@ func (s *Sink) isMissing(ctx context.Context) (bool, error) {
 // identify returns the identity of a mirror's topic. It is empty if an output of the run has created the topic again.
 func (s *Sink) identify(ctx context.Context, req connectors.InspectRequest) (connectors.Identity, error) {
 	// A topic that a consumer has created fails the checks, because it is not compacted.
-	now, err := s.ensureTopic(dryrun.With(ctx, nil))
+	now, err := s.ensureTopics(dryrun.With(ctx, nil))
 	if replaced := req.Identity.Compare(now, nil); replaced != nil {
 		return connectors.Identity{}, s.unlessWrittenBy(ctx, req.Run, replaced)
 	}
@@ -116,7 +117,7 @@ func (s *Sink) identify(ctx context.Context, req connectors.InspectRequest) (con
 
 // hasOtherWriter reports whether a value in the topic comes from none of the given runs.
 func (s *Sink) hasOtherWriter(ctx context.Context, runs []string) (found bool, err error) {
-	err = s.scanCommitted(ctx, 0, func(r *kgo.Record) bool {
+	err = s.scanCommitted(ctx, s.Topic, 0, func(r *kgo.Record) bool {
 		isOwn := slices.ContainsFunc(runs, func(run string) bool { return hasHeader(r, runHeader, run) })
 		found = r.Value != nil && !isOwn // a tombstone has no header
 		return !found
@@ -131,7 +132,7 @@ func (s *Sink) errTopicGone() error {
 // unlessWrittenBy returns replaced unless the topic has a record of the run.
 func (s *Sink) unlessWrittenBy(ctx context.Context, run string, replaced error) error {
 	isOwn := false
-	err := s.scanCommitted(ctx, 0, func(r *kgo.Record) bool {
+	err := s.scanCommitted(ctx, s.Topic, 0, func(r *kgo.Record) bool {
 		isOwn = hasHeader(r, runHeader, run)
 		return !isOwn
 	})
@@ -150,7 +151,7 @@ func (s *Sink) recreate(ctx context.Context, rows *mirroring.Rows) error {
 		if !truncates {
 			return s.errTopicGone()
 		}
-		_, err := s.ensureTopic(ctx)
+		_, err := s.ensureTopics(ctx)
 		return err
 	})
 }

@@ -67,8 +67,11 @@ func decodeSink(v option.Value) option.Sink {
 		"tls": func(v option.Value) { s.TLS = decodeTLS(v) },
 		// Authenticates with SASL.
 		"sasl": func(v option.Value) { s.SASL = decodeSASL(v) },
-		// The topic to write.
-		"topic":  &s.Topic,
+		// The topic to write, unless the column _topic names another.
+		"topic": &s.Topic,
+		// The other topics that the column _topic may name. Any other value is a dead letter.
+		"topics": &s.Topics,
+		// The columns of the record key. Defaults to the primary key, or to the column _key.
 		"key":    &s.Key,
 		"format": &s.Format,
 		// The format of the record key. Defaults to raw for one column, otherwise to `format`.
@@ -78,7 +81,7 @@ func decodeSink(v option.Value) option.Sink {
 		// The codec of record batches. Defaults to none.
 		"compression": (*string)(&s.Compression),
 		"max_bytes":   &s.MaxBytes,
-		// Creates the topic if it does not exist.
+		// Creates the topics that do not exist.
 		"create": &create,
 		// With `create`: the number of partitions. Defaults to the broker's setting.
 		"partitions": &topic.Partitions,

@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -27,16 +28,19 @@ type publisher struct {
 	client  *kgo.Client
 	txn     string // transactional id
 	group   string
-	topic   string
+	topic   string // for which the groups store their offsets
 	topicID [16]byte
-	last    int64 // number of the last published output; -1 if there is none
+	// topics are all that a transaction may write to, and identity is theirs when the publisher opened.
+	topics   []string
+	identity connectors.Identity
+	last     int64 // number of the last published output; -1 if there is none
 	// keyDigest is stored with the number. The sink of a mirror sets it; see Sink.admit.
 	keyDigest string
 	// lastMayBeStale means that outputs after last must be searched for in the topic.
 	lastMayBeStale bool
 	// disconnected forces a new publisher: after a broker crash, a transaction may need recovery.
 	disconnected atomic.Bool
-	search       func(context.Context, connectors.OutputID) (bool, error)
+	search       func(context.Context, connectors.Output) (bool, error)
 	test         *hooks
 }
 
@@ -93,6 +97,7 @@ func (s *Sink) openPublisher(ctx context.Context, out connectors.Output, timeout
 		txn:    transactionalID(out.ID),
 		group:  numberGroup(out.ID),
 		topic:  s.Topic,
+		topics: s.allTopics(),
 		search: s.published,
 		test:   s.test,
 	}
@@ -100,7 +105,8 @@ func (s *Sink) openPublisher(ctx context.Context, out connectors.Output, timeout
 	if err != nil {
 		return nil, err
 	}
-	p.client, err = s.connection().dial(ctx, s.log.Load(), append(s.producer(l.batch),
+	maxBatch := func(topic string) int { return l[cmp.Or(topic, s.Topic)].batch } // the client also asks for ""
+	p.client, err = s.connection().dial(ctx, s.log.Load(), append(s.producer(maxBatch),
 		kgo.TransactionalID(p.txn),
 		kgo.TransactionTimeout(timeout),
 		kgo.ConnIdleTimeout(idleRange/2), // shorter than the brokers' idle timeout
@@ -119,19 +125,20 @@ func (s *Sink) openPublisher(ctx context.Context, out connectors.Output, timeout
 // open fences earlier publishers and then reads the last output number. In the other order, a
 // zombie could still advance the number.
 func (p *publisher) open(ctx context.Context, out connectors.Output) error {
-	t, err := lookUp(ctx, p.client, p.topic)
+	topics, err := lookUpAll(ctx, p.client, p.topics)
 	if err != nil {
 		return err
 	}
-	if err := out.Identity.Compare(connectors.Identity{Objects: topicObject(t)}, nil); err != nil {
+	p.identity = identityOf(topics)
+	if err := out.Identity.Compare(p.identity, nil); err != nil {
 		return err
 	}
-	p.topicID = t.ID // zero if the brokers are older than version 2.8
+	p.topicID = topics[p.topic].ID // zero if the brokers are older than version 2.8
 	// A fenced run must not take the transactional id away from its successor.
 	if err := p.checkFence(ctx, out); err != nil {
 		return err
 	}
-	if err := p.recoverTransaction(ctx, t.Partitions.Numbers()); err != nil {
+	if err := p.recoverTransaction(ctx, topics.TopicsSet()); err != nil {
 		return fmt.Errorf("end the last transaction of transactional id %q: %w", p.txn, err)
 	}
 	// ProducerID aborts a predecessor's open transaction, or waits for its commit to complete.
@@ -208,7 +215,7 @@ func (p *publisher) publish(ctx context.Context, out connectors.Output, produce 
 		return nil
 	}
 	if p.needsSearch(out.ID) {
-		if there, err := p.search(ctx, out.ID); there || err != nil {
+		if there, err := p.search(ctx, out); there || err != nil {
 			return err
 		}
 	}
@@ -304,6 +311,11 @@ func produceError(r *kgo.Record, err error) error {
 		return sabot.Permanent(fmt.Errorf("topic %q refuses a record: %w; a compacted topic needs a key: give the "+
 			"table a PRIMARY KEY",
 			r.Topic, err))
+	}
+	if errors.Is(err, kerr.InvalidTimestamp) { // by the next attempt, the two clocks may agree on the record
+		return fmt.Errorf("topic %q refuses the timestamp of a record: raise %s or %s of the topic. With the "+
+			"DescribeConfigs permission on the topic, such records become dead letters",
+			r.Topic, maxAfterConfig, maxBeforeConfig)
 	}
 	return fmt.Errorf("write to topic %q: %w", r.Topic, explain(err, permWrite, r.Topic))
 }

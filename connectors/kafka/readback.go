@@ -43,7 +43,7 @@ func (s *Sink) ScanRows(ctx context.Context, t rowhash.Table, _ []rowhash.Range,
 		return read, fmt.Errorf("decode topic %q: %w", s.Topic, err)
 	}
 	var failure error
-	err = s.scanCommitted(ctx, 0, func(r *kgo.Record) bool {
+	err = s.scanCommitted(ctx, s.Topic, 0, func(r *kgo.Record) bool {
 		read++
 		if offsets := live[r.Partition]; offsets != nil && offsets.Contains(uint64(r.Offset)) {
 			failure = decode(r)
@@ -79,7 +79,7 @@ func (s *Sink) findLiveRecords(ctx context.Context, limit int) (live map[int32]*
 	for left := []keySlice{{}}; len(left) > 0; clear(last) {
 		slice := left[0]
 		left = left[1:]
-		err := s.scanCommitted(ctx, 0, func(r *kgo.Record) bool {
+		err := s.scanCommitted(ctx, s.Topic, 0, func(r *kgo.Record) bool {
 			read++
 			hash := maphash.Bytes(seed, r.Key) + uint64(r.Partition) // compaction works per partition
 			if r.Value == nil {

@@ -38,7 +38,7 @@ func (o outcome) timeout() time.Duration {
 // Fencing makes the coordinator forget the outcome, and we may crash before writing the markers. We
 // therefore encode the outcome in the transaction timeout, which the coordinator stores atomically
 // with the new epoch.
-func (p *publisher) recoverTransaction(ctx context.Context, partitions []int32) error {
+func (p *publisher) recoverTransaction(ctx context.Context, partitions kadm.TopicsSet) error {
 	last, err := p.lastOutcome(ctx)
 	if err == nil && last == none {
 		// A pending number with an unknown outcome is aborted. A topic search decides instead.
@@ -78,11 +78,11 @@ func (p *publisher) reusable(ctx context.Context) bool {
 	if err != nil || last.State != "CompleteCommit" { // a fenced publisher must fail, and not fence its successor
 		return err == nil
 	}
-	t, err := lookUp(ctx, p.client, p.topic)
-	if err != nil || t.ID != p.topicID {
+	topics, err := lookUpAll(ctx, p.client, p.topics)
+	if err != nil || p.identity.Compare(identityOf(topics), nil) != nil {
 		return false
 	}
-	_, found, err := p.hanging(ctx, last.ProducerID, t.Partitions.Numbers())
+	_, found, err := p.hanging(ctx, last.ProducerID, topics.TopicsSet())
 	return err == nil && !found
 }
 
@@ -144,15 +144,13 @@ func (p *publisher) begin(ctx context.Context, timeout time.Duration) (producer 
 
 // hanging returns the partitions where the producer still has an open transaction. It also sets
 // found if only the output number is pending.
-func (p *publisher) hanging(ctx context.Context, producer int64, partitions []int32) (
-	open []int32, found bool, err error) {
+func (p *publisher) hanging(ctx context.Context, producer int64, partitions kadm.TopicsSet) (
+	open kadm.TopicsSet, found bool, err error) {
 	pending, err := p.pending(ctx)
 	if err != nil {
 		return nil, false, err
 	}
-	set := kadm.TopicsSet{}
-	set.Add(p.topic, partitions...)
-	topics, err := kadm.NewClient(p.client).DescribeProducers(ctx, set)
+	topics, err := kadm.NewClient(p.client).DescribeProducers(ctx, partitions)
 	var denied *kadm.AuthError
 	if errors.As(err, &denied) { // without Read permission, assume all partitions
 		return partitions, pending, nil
@@ -160,11 +158,11 @@ func (p *publisher) hanging(ctx context.Context, producer int64, partitions []in
 	topics.EachPartition(func(d kadm.DescribedProducersPartition) {
 		err = errors.Join(err, d.Err)
 		if own, ok := d.ActiveProducers[producer]; ok && own.CurrentTxnStartOffset >= 0 {
-			open = append(open, d.Partition)
+			open.Add(d.Topic, d.Partition)
 		}
 	})
 	if err != nil {
-		return nil, false, fmt.Errorf("look for open transactions in topic %q: %w", p.topic, err)
+		return nil, false, fmt.Errorf("look for open transactions in the topics %q: %w", partitions.Topics(), err)
 	}
 	return open, pending || len(open) > 0, nil
 }
@@ -183,7 +181,7 @@ func (p *publisher) pending(ctx context.Context) (bool, error) {
 
 // end runs an empty transaction over the group and the given partitions. Its markers apply outcome
 // o to any hanging records.
-func (p *publisher) end(ctx context.Context, producer int64, epoch int16, partitions []int32, o outcome) error {
+func (p *publisher) end(ctx context.Context, producer int64, epoch int16, partitions kadm.TopicsSet, o outcome) error {
 	if err := p.addGroup(ctx, producer, epoch); err != nil {
 		return err
 	}
@@ -219,22 +217,27 @@ func (p *publisher) addGroup(ctx context.Context, producer int64, epoch int16) e
 	return explain(err, permGroup, p.group)
 }
 
-// addPartitions adds partitions of the topic to the open transaction.
-func (p *publisher) addPartitions(ctx context.Context, id int64, epoch int16, partitions []int32) error {
-	topic := kmsg.NewAddPartitionsToTxnRequestTopic()
-	topic.Topic, topic.Partitions = p.topic, partitions
-	add := kmsg.NewPtrAddPartitionsToTxnRequest()
-	add.TransactionalID, add.ProducerID, add.ProducerEpoch, add.Topics = p.txn, id, epoch, append(add.Topics, topic)
-	added, err := add.RequestWith(ctx, p.client)
-	if err != nil {
-		return err
-	}
-	for _, t := range added.Topics {
-		for _, part := range t.Partitions {
-			err = errors.Join(err, kerr.ErrorForCode(part.ErrorCode))
+// addPartitions adds partitions to the open transaction.
+func (p *publisher) addPartitions(ctx context.Context, id int64, epoch int16, partitions kadm.TopicsSet) error {
+	for _, t := range partitions.Sorted() {
+		topic := kmsg.NewAddPartitionsToTxnRequestTopic()
+		topic.Topic, topic.Partitions = t.Topic, t.Partitions
+		add := kmsg.NewPtrAddPartitionsToTxnRequest()
+		add.TransactionalID, add.ProducerID, add.ProducerEpoch, add.Topics = p.txn, id, epoch, append(add.Topics, topic)
+		added, err := add.RequestWith(ctx, p.client)
+		if err != nil {
+			return err
+		}
+		for _, t := range added.Topics {
+			for _, part := range t.Partitions {
+				err = errors.Join(err, kerr.ErrorForCode(part.ErrorCode))
+			}
+		}
+		if err != nil {
+			return explain(err, permWrite, t.Topic)
 		}
 	}
-	return explain(err, permWrite, p.topic)
+	return nil
 }
 
 // retry repeats a request with exponential backoff while the coordinator is starting, or while it

@@ -50,6 +50,23 @@ func TestHangingTransaction(t *testing.T) {
 	}
 }
 
+func TestHangingTransactionInAnotherTopic(t *testing.T) {
+	f := newHanging(t)
+	f.topic = f.sink.Topic + "-other"
+	f.sink.Topics = []string{f.topic}
+	if _, err := f.admin.CreateTopic(t.Context(), testParts, 1, nil, f.topic); err != nil {
+		t.Fatal(err)
+	}
+	AwaitTopic(t, f.admin, f.topic)
+	f.publish()
+	f.id.Number = 2
+	f.forget()
+	f.publish()
+	if got := consumeAll(t, f.sink.Brokers, f.topic); len(got) != 1 {
+		t.Errorf("a consumer sees %q, want the forgotten row", got)
+	}
+}
+
 // A publisher that survives the death of its broker does not abort rows that it committed before. It may
 // notice that death only during its next transaction.
 func TestHangingTransactionOfLivePublisher(t *testing.T) {
@@ -112,6 +129,7 @@ func TestHangingTransactionWithoutOutcome(t *testing.T) {
 type hangingTransaction struct {
 	t      *testing.T
 	sink   *Sink
+	topic  string // of the forgotten row
 	id     connectors.OutputID
 	client *kgo.Client
 	admin  *kadm.Client
@@ -120,7 +138,7 @@ type hangingTransaction struct {
 func newHanging(t *testing.T) *hangingTransaction {
 	t.Helper()
 	name := t.Name() + rand.Text() // the broker outlives a repeated test
-	f := &hangingTransaction{t: t, sink: &Sink{Brokers: []string{Broker.Get(t).Addr}, Topic: name}}
+	f := &hangingTransaction{t: t, topic: name, sink: &Sink{Brokers: []string{Broker.Get(t).Addr}, Topic: name}}
 	f.id = connectors.OutputID{Job: name, Run: "run", Sink: "sink", Range: "r", Number: 1}
 	client, err := kgo.NewClient(kgo.SeedBrokers(f.sink.Brokers...), kgo.MaxVersions(kversion.V3_7_0()))
 	if err != nil {
@@ -185,7 +203,7 @@ func (f *hangingTransaction) forget() {
 	row := kmsg.NewProduceRequestTopicPartition()
 	row.Records = transactionalRecord(producer, epoch, "forgotten")
 	rows := kmsg.NewProduceRequestTopic()
-	rows.Topic, rows.Partitions = f.sink.Topic, append(rows.Partitions, row)
+	rows.Topic, rows.Partitions = f.topic, append(rows.Partitions, row)
 	produce := kmsg.NewPtrProduceRequest()
 	produce.TransactionID, produce.Acks, produce.TimeoutMillis = &name, -1, 10_000
 	produce.Topics = append(produce.Topics, rows)

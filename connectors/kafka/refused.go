@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"math"
 	"strconv"
 	"strings"
 	"time"
@@ -32,63 +33,94 @@ const (
 type limits struct {
 	batch    int  // maximum uncompressed bytes
 	needsKey bool // the topic is compacted
-	at       time.Time
+	// A timestamp may be this many milliseconds before and after the broker's clock.
+	maxBefore, maxAfter int64
 }
 
-// record returns the maximum combined size of a key and a value.
+// record returns the maximum result of recordBytes.
 func (l limits) record() int { return l.batch - batchOverhead }
 
-// limits returns the topic's limits. Without the DescribeConfigs permission, it trusts the options.
-func (s *Sink) limits(ctx context.Context) (limits, error) {
+// recordBytes returns the combined size of a record's key, value and headers.
+func recordBytes(r *kgo.Record) int {
+	const lengths = 6 // of a header's name and value
+	n := len(r.Key) + len(r.Value)
+	for _, h := range r.Headers {
+		n += len(h.Key) + len(h.Value) + lengths
+	}
+	return n
+}
+
+// limits returns the limits of each topic. Without the DescribeConfigs permission, it trusts the options.
+func (s *Sink) limits(ctx context.Context) (map[string]limits, error) {
 	// Refused needs the limits for every batch, so they are cached. They expire so that a change to
 	// the topic takes effect without a restart.
 	s.mu.Lock()
-	known := s.known
+	known, at := s.known, s.knownAt
 	s.mu.Unlock()
-	if !known.at.IsZero() && time.Since(known.at) < limitsTTL {
+	if known != nil && time.Since(at) < limitsTTL {
 		return known, nil
 	}
 	client, err := s.connection().dial(ctx, s.log.Load())
 	if err != nil {
-		return limits{}, err
+		return nil, err
 	}
 	defer client.Close()
-	configs, err := kadm.NewClient(client).DescribeTopicConfigs(ctx, s.Topic)
-	if err != nil && !isDenied(err) {
-		return limits{}, fmt.Errorf("look up the limits of topic %q: %w", s.Topic, explain(err, permDescribe, s.Topic))
-	}
-	// The topic can only tighten the options. The lower bound on the batch size keeps the record
-	// limit positive after batchOverhead is subtracted.
-	known = limits{batch: s.maxBytes() + batchOverhead, needsKey: s.Compacted, at: time.Now()}
-	for _, topic := range configs {
-		for _, c := range topic.Configs {
-			value := c.MaybeValue()
-			switch c.Key {
-			case "max.message.bytes":
-				if n, err := strconv.Atoi(value); err == nil {
-					known.batch = max(min(known.batch, n), 2*batchOverhead)
-				}
-			case "cleanup.policy":
-				known.needsKey = known.needsKey || strings.Contains(value, "compact")
+	known = map[string]limits{}
+	for _, topic := range s.allTopics() { // one by one, because a missing permission fails a whole request
+		configs, err := kadm.NewClient(client).DescribeTopicConfigs(ctx, topic)
+		if err != nil && !isDenied(err) {
+			return nil, fmt.Errorf("look up the limits of topic %q: %w", topic, explain(err, permDescribe, topic))
+		}
+		settings := map[string]string{}
+		for _, resource := range configs {
+			for _, c := range resource.Configs {
+				settings[c.Key] = c.MaybeValue()
 			}
 		}
+		known[topic] = s.limitsOf(settings)
 	}
 	s.mu.Lock()
-	s.known = known
+	s.known, s.knownAt = known, time.Now()
 	s.mu.Unlock()
 	return known, nil
 }
 
+// limitsOf returns the limits of a topic with some settings, which can only tighten the options.
+func (s *Sink) limitsOf(settings map[string]string) limits {
+	number := func(name string) int64 {
+		n, err := strconv.ParseInt(settings[name], 10, 64)
+		if err != nil {
+			return math.MaxInt64
+		}
+		return n
+	}
+	l := limits{maxBefore: math.MaxInt64, maxAfter: math.MaxInt64}
+	// The lower bound keeps the record limit positive after batchOverhead is subtracted.
+	l.batch = int(min(int64(s.maxBytes()+batchOverhead), max(number("max.message.bytes"), 2*batchOverhead)))
+	l.needsKey = s.Compacted || strings.Contains(settings["cleanup.policy"], "compact")
+	if settings["message.timestamp.type"] != "LogAppendTime" { // otherwise the brokers replace the timestamps
+		either := number("message.timestamp.difference.max.ms") // before Kafka 4
+		l.maxBefore = min(either, number(maxBeforeConfig))
+		l.maxAfter = min(either, number(maxAfterConfig))
+	}
+	return l
+}
+
+const (
+	maxBeforeConfig = "message.timestamp.before.max.ms"
+	maxAfterConfig  = "message.timestamp.after.max.ms"
+)
+
 func (s *Sink) maxBytes() int { return cmp.Or(s.MaxBytes, 1_000_000) }
 
-// Refused implements connectors.Refuser. It refuses unencodable rows, oversized records, and null
-// keys in a compacted topic.
+// Refused implements connectors.Refuser. It refuses unencodable rows, oversized records, null
+// keys in a compacted topic, and invalid metadata.
 func (s *Sink) Refused(ctx context.Context, rows arrow.RecordBatch) ([]connectors.Refusal, error) {
 	l, err := s.limits(ctx)
 	if err != nil {
 		return nil, err
 	}
-	if schemaless(s.format()) && schemaless(s.keyFormat()) && !s.mayReject(l, rows) {
+	if schemaless(s.format()) && schemaless(s.keyFormat()) && !s.mayReject(l[s.Topic], rows) {
 		return nil, nil
 	}
 	encode, err := newEncoder(ctx, s, rows.Schema())
@@ -97,12 +129,13 @@ func (s *Sink) Refused(ctx context.Context, rows arrow.RecordBatch) ([]connector
 	}
 	// Bisect the batch, which finds a few bad rows without encoding each row separately.
 	var found []connectors.Refusal
+	key := s.keyColumns(rows.Schema())
 	var search func(from, to int64) error
 	search = func(from, to int64) error {
 		part := rows.NewSlice(from, to)
 		defer part.Release()
 		var bad *formats.Bad
-		err := encode.records(ctx, part, func(r *kgo.Record) { bad = cmp.Or(bad, s.rejects(l, r)) })
+		err := encode.records(ctx, part, func(r *kgo.Record) { bad = cmp.Or(bad, s.rejects(l, key, r)) })
 		switch bad = cmp.Or(bad, formats.AsBad(err)); {
 		case bad == nil:
 			return err
@@ -116,16 +149,28 @@ func (s *Sink) Refused(ctx context.Context, rows arrow.RecordBatch) ([]connector
 	return found, err
 }
 
-// rejects returns why the topic would reject a record, or nil.
-func (s *Sink) rejects(l limits, r *kgo.Record) *formats.Bad {
-	switch n := len(r.Key) + len(r.Value); {
+// rejects returns why its topic would reject a record, or nil. The key may have no columns.
+func (s *Sink) rejects(byTopic map[string]limits, key []string, r *kgo.Record) *formats.Bad {
+	topic := cmp.Or(r.Topic, s.Topic)
+	l := byTopic[topic]
+	var ahead int64 // of the clock, in milliseconds
+	if !r.Timestamp.IsZero() {
+		ahead = r.Timestamp.UnixMilli() - time.Now().UnixMilli()
+	}
+	switch n := recordBytes(r); {
 	case n > l.record():
 		return &formats.Bad{
-			Reason: fmt.Sprintf("the record has %d bytes, and topic %q takes %d", n, s.Topic, l.record()),
+			Reason: fmt.Sprintf("the record has %d bytes, and topic %q takes %d", n, topic, l.record()),
 			Remedy: "raise max.message.bytes of the topic, and max_bytes of the sink",
 		}
-	case r.Key == nil && l.needsKey && len(s.Key) > 0:
-		return &formats.Bad{Reason: fmt.Sprintf("its key is null, and topic %q is compacted", s.Topic), Column: s.Key[0]}
+	case r.Key == nil && l.needsKey && len(key) > 0:
+		return &formats.Bad{Reason: fmt.Sprintf("its key is null, and topic %q is compacted", topic), Column: key[0]}
+	case ahead > l.maxAfter:
+		return &formats.Bad{Reason: fmt.Sprintf("its timestamp is too far in the future for topic %q", topic),
+			Column: TimestampColumn, Remedy: "raise " + maxAfterConfig + " of the topic"}
+	case -ahead > l.maxBefore:
+		return &formats.Bad{Reason: fmt.Sprintf("its timestamp is too old for topic %q", topic),
+			Column: TimestampColumn, Remedy: "raise " + maxBeforeConfig + " of the topic"}
 	}
 	return nil
 }
@@ -133,9 +178,13 @@ func (s *Sink) rejects(l limits, r *kgo.Record) *formats.Bad {
 // mayReject is a conservative test that lets most batches skip trial encoding.
 func (s *Sink) mayReject(l limits, rows arrow.RecordBatch) bool {
 	const other = 64 // bounds a non-string value and its separators
+	if s.envelopeOf(rows.Schema()).mayBeInvalid() {
+		return true
+	}
+	key := s.keyColumns(rows.Schema())
 	size := 0
 	for i, f := range rows.Schema().Fields() {
-		if l.needsKey && len(s.Key) == 1 && f.Name == s.Key[0] && rows.Column(i).NullN() > 0 {
+		if l.needsKey && len(key) == 1 && f.Name == key[0] && rows.Column(i).NullN() > 0 {
 			return true
 		}
 		if types.IsNested(f.Type) || types.IsJSON(f.Type) { // there is no cheap bound on its size

@@ -25,17 +25,25 @@ func (p *publisher) needsSearch(id connectors.OutputID) bool {
 	return p.lastMayBeStale || (p.last < 0 && !id.Opened.IsZero() && time.Since(id.Opened) > searchAge)
 }
 
-// published scans the topic's committed records for the output's idHeader.
-func (s *Sink) published(ctx context.Context, id connectors.OutputID) (found bool, err error) {
-	// Start early to allow for clock skew.
-	err = s.scanCommitted(ctx, max(0, id.Opened.Add(-searchAge).UnixMilli()), func(r *kgo.Record) bool {
-		found = hasHeader(r, idHeader, id.String())
-		return !found
-	})
-	if err != nil {
-		return false, fmt.Errorf("look for output %s in topic %q: %w", id, s.Topic, err)
+// published scans the committed records of all topics for the output's idHeader.
+func (s *Sink) published(ctx context.Context, out connectors.Output) (found bool, err error) {
+	since := max(0, out.ID.Opened.Add(-searchAge).UnixMilli()) // early, to allow for clock skew
+	if out.Rows != nil && s.envelopeOf(out.Rows.Schema()).timestamp >= 0 {
+		since = 0 // its records may have any timestamp
 	}
-	return found, nil
+	for _, topic := range s.allTopics() {
+		err = s.scanCommitted(ctx, topic, since, func(r *kgo.Record) bool {
+			found = hasHeader(r, idHeader, out.ID.String())
+			return !found
+		})
+		if err != nil {
+			return false, fmt.Errorf("look for output %s in topic %q: %w", out.ID, topic, err)
+		}
+		if found {
+			return true, nil
+		}
+	}
+	return false, nil
 }
 
 func hasHeader(r *kgo.Record, name, value string) bool {
@@ -43,26 +51,26 @@ func hasHeader(r *kgo.Record, name, value string) bool {
 }
 
 // scanCommitted passes the committed records since a Unix time in milliseconds to visit, until it returns false.
-func (s *Sink) scanCommitted(ctx context.Context, since int64, visit func(*kgo.Record) bool) error {
+func (s *Sink) scanCommitted(ctx context.Context, topic string, since int64, visit func(*kgo.Record) bool) error {
 	client, err := s.connection().dial(ctx, s.log.Load())
 	if err != nil {
 		return err
 	}
 	defer client.Close()
 	admin := kadm.NewClient(client)
-	starts, err := listed(admin.ListOffsetsAfterMilli(ctx, since, s.Topic))
+	starts, err := listed(admin.ListOffsetsAfterMilli(ctx, since, topic))
 	var ends kadm.ListedOffsets
 	if err == nil {
-		ends, err = visibleEnds(ctx, admin, s.Topic)
+		ends, err = visibleEnds(ctx, admin, topic)
 	}
 	if err != nil {
-		return explain(err, permRead, s.Topic)
+		return explain(err, permRead, topic)
 	}
-	return s.scanCommittedRange(ctx, starts[s.Topic], ends[s.Topic], visit)
+	return s.scanCommittedRange(ctx, topic, starts[topic], ends[topic], visit)
 }
 
 // scanCommittedRange is like scanCommitted for a range of offsets in each partition. The ends must be stable.
-func (s *Sink) scanCommittedRange(ctx context.Context, starts, ends map[int32]kadm.ListedOffset,
+func (s *Sink) scanCommittedRange(ctx context.Context, topic string, starts, ends map[int32]kadm.ListedOffset,
 	visit func(*kgo.Record) bool) error {
 	from := map[int32]kgo.Offset{}
 	left := map[int32]int64{}
@@ -78,7 +86,7 @@ func (s *Sink) scanCommittedRange(ctx context.Context, starts, ends map[int32]ka
 	// Keep control records: a partition usually ends with a transaction marker, and without it we
 	// would never see the end offset.
 	consumer, err := s.connection().dial(ctx, s.log.Load(),
-		kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{s.Topic: from}),
+		kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{topic: from}),
 		kgo.FetchIsolationLevel(kgo.ReadCommitted()),
 		kgo.KeepControlRecords())
 	if err != nil {
@@ -89,7 +97,7 @@ func (s *Sink) scanCommittedRange(ctx context.Context, starts, ends map[int32]ka
 	for more && len(left) > 0 {
 		fetches := consumer.PollFetches(ctx)
 		if err := fetches.Err(); err != nil {
-			return explain(err, permRead, s.Topic)
+			return explain(err, permRead, topic)
 		}
 		fetches.EachRecord(func(r *kgo.Record) {
 			more = more && (r.Attrs.IsControl() || visit(r))

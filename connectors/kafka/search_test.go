@@ -45,7 +45,7 @@ func TestOutputBehindOpenTransaction(t *testing.T) {
 	}
 	ended := make(chan error, 1)
 	time.AfterFunc(300*time.Millisecond, func() { ended <- other.EndTransaction(t.Context(), kgo.TryAbort) })
-	there, err := sink.published(t.Context(), id)
+	there, err := sink.published(t.Context(), connectors.StreamOutput(id, nil))
 	if err != nil || !there {
 		t.Errorf("the output is there: %t, %v", there, err)
 	}

@@ -27,8 +27,13 @@ type Sink struct {
 	TLS     *TLS     // nil: connections are not encrypted
 	SASL    *SASL    // nil: no authentication
 
+	// Topic receives the rows whose TopicColumn is missing or null. The job's offsets and its claim
+	// are stored for this topic.
 	Topic string
-	// Key lists the columns of the record key, if any. Records with equal keys stay in order.
+	// Topics lists the other topics that TopicColumn may name. Any other value is a dead letter.
+	Topics []string
+	// Key lists the columns of the record key, if any, and defaults to KeyColumn. Records with equal
+	// keys stay in order.
 	Key       []string
 	Format    formats.Format // value format; defaults to JSON
 	KeyFormat formats.Format // defaults to formats.Raw for one column, otherwise to Format
@@ -41,11 +46,11 @@ type Sink struct {
 	Debezium bool
 
 	Compression Compression // defaults to None
-	// MaxBytes limits the uncompressed key and value of a record, and defaults to 1,000,000. Rows
-	// that exceed this limit or the topic's limit become dead letters.
+	// MaxBytes limits the uncompressed key, value and headers of a record, and defaults to
+	// 1,000,000. Rows that exceed this limit or the topic's limit become dead letters.
 	MaxBytes int
 
-	Create *NewTopic // creates the topic if it does not exist; nil: a missing topic is an error
+	Create *NewTopic // creates the topics that do not exist; nil: a missing topic is an error
 
 	log  atomic.Pointer[slog.Logger]
 	test *hooks // nil outside of tests
@@ -63,7 +68,8 @@ type Sink struct {
 	ranges  map[string]*rangePublisher // by numberGroup
 	client  *kgo.Client                // used only by Immediate
 	retries connectors.Retries         // likewise
-	known   limits                     // cached
+	known   map[string]limits          // cached, by topic
+	knownAt time.Time
 
 	claimRenewed atomic.Int64 // in seconds since 1970
 
@@ -142,14 +148,25 @@ func (s *Sink) keyFormat() formats.Format {
 	switch {
 	case s.KeyFormat != nil:
 		return s.KeyFormat
-	case len(s.Key) == 1:
+	case len(s.Key) <= 1: // without Key, it is KeyColumn
 		return formats.Raw{}
 	}
 	return s.format()
 }
 
-// producer returns client options for record batches of at most maxBatch bytes.
-func (s *Sink) producer(maxBatch int) []kgo.Opt {
+// allTopics returns the topics that the sink may write to, beginning with Topic.
+func (s *Sink) allTopics() []string {
+	all := []string{s.Topic}
+	for _, topic := range s.Topics {
+		if !slices.Contains(all, topic) {
+			all = append(all, topic)
+		}
+	}
+	return all
+}
+
+// producer returns client options, given the maximum bytes of a record batch in each topic.
+func (s *Sink) producer(maxBatch func(topic string) int) []kgo.Opt {
 	partitioner := kgo.StickyKeyPartitioner(nil) // hashes keys like the Java client
 	if s.upserts() {
 		partitioner = nullIsKey{partitioner}
@@ -157,7 +174,7 @@ func (s *Sink) producer(maxBatch int) []kgo.Opt {
 	return []kgo.Opt{
 		kgo.DefaultProduceTopic(s.Topic),
 		kgo.ProducerBatchCompression(codecs[s.Compression]),
-		kgo.ProducerBatchMaxBytes(int32(maxBatch)),
+		kgo.ProducerBatchMaxBytesFn(func(topic string) int32 { return int32(maxBatch(topic)) }),
 		kgo.ProducerLinger(0), // an output is flushed as a whole
 		kgo.MaxBufferedRecords(1 << 16),
 		kgo.RecordPartitioner(partitioner),
@@ -225,7 +242,7 @@ func (s *publishers) Close() error {
 
 func (s *Sink) validate(rows *arrow.Schema) (problems []string) {
 	problems = s.connection().validate()
-	if s.Topic == "" {
+	if slices.Contains(s.allTopics(), "") {
 		problems = append(problems, "the topic is empty")
 	}
 	if _, ok := codecs[s.Compression]; !ok {
@@ -244,13 +261,21 @@ func (s *Sink) validate(rows *arrow.Schema) (problems []string) {
 	if s.MaxBytes < 0 {
 		problems = append(problems, "max_bytes is negative")
 	}
-	problems = append(problems, s.checkKey(rows)...)
+	problems = slices.Concat(problems, s.checkKey(rows), s.checkEnvelope(rows))
 	for _, f := range []formats.Format{s.format(), s.keyFormat()} {
 		if err := f.Validate(); err != nil {
 			problems = append(problems, err.Error())
 		}
 	}
 	return problems
+}
+
+// keyColumns returns the names of the columns in the record key.
+func (s *Sink) keyColumns(rows *arrow.Schema) []string {
+	if s.envelopeOf(rows).key >= 0 {
+		return []string{KeyColumn}
+	}
+	return s.Key
 }
 
 // checkKey returns a message for each missing key column.

@@ -150,7 +150,7 @@ func (k *keeper) scan(ctx context.Context, visit func(*kgo.Record) bool) error {
 	if err != nil {
 		return err
 	}
-	if err := k.sink.scanCommittedRange(ctx, starts, k.began[topic], visit); err != nil {
+	if err := k.sink.scanCommittedRange(ctx, topic, starts, k.began[topic], visit); err != nil {
 		return err
 	}
 	for number, end := range ends {

@@ -31,6 +31,16 @@ clicks() {
 	END
 }
 
+forward() {
+	printf 'short\n%01001d\n' 0 | produce incoming
+	take >forward.sql
+	run forward.sql
+	expect consume small <<-'END'
+		key short
+	END
+	printf 'key %01001d\n' 0 | expect consume large
+}
+
 mirror() {
 	create_shop
 	take >to_kafka.sql
