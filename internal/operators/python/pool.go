@@ -94,7 +94,7 @@ func (p *Pool) exchange(ctx context.Context, define func(context.Context, *Inter
 	}
 }
 
-// retryError returns the error for a call that has raised sabot_stream.Retry.
+// retryError returns the error for a call that has raised Retry.
 func retryError(traceback string) error { return base.WithKind(base.Retry, errors.New(traceback)) }
 
 // use lends an interpreter to f.
