@@ -111,6 +111,7 @@ func (f Flags) run(ctx context.Context, p Process) (err error) {
 		return usage("the output of --arrow is binary, so it must go to a file or a pipe")
 	}
 	opt.Connectors = p.Connectors
+	ctx = bucketurl.With(ctx, p.Buckets...) // for the files that statements name
 	if info, err := os.Stat(localBucket); err == nil && info.IsDir() && f.Bucket == "" {
 		f.Bucket = localBucket
 	}
