@@ -43,6 +43,9 @@ type Plan struct {
 	// Undos can revert the statements of clients whose views were still being built at the last
 	// start. It is not part of the fingerprint.
 	Undos []Undo `json:"undos,omitempty"`
+	// Modules has the result of udf.External.Modules at the last start, by the function's ID. It is not
+	// part of the fingerprint.
+	Modules map[string]map[string]string `json:"modules,omitempty"`
 	// Omitted names the failed views that an outline leaves out.
 	Omitted []string `json:"-"`
 	// Relations describes the tables, views and sinks of Script, and is not part of the fingerprint.

@@ -104,6 +104,7 @@ func (a *analysis) build() error {
 	if err := a.chooseMode(); err != nil {
 		return a.blameClientViews(err)
 	}
+	a.noticeChangedModules()
 	if a.Mode == Finished {
 		return a.leaveFinished()
 	}

@@ -15,7 +15,6 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/plan"
-	"github.com/sabot-stream/sabot/internal/plan/udf"
 	"github.com/sabot-stream/sabot/internal/planner"
 )
 
@@ -87,7 +86,9 @@ func describe(ctx context.Context, env *Env, r describeInput, inferred func(stri
 	}
 	in.Plan = in.Plan.KeepChangelogs(d.was)
 	errs = append(errs, d.tables(ctx, in)...)
-	errs = append(errs, checkFunctions(ctx, in.Plan)...)
+	var ofFunctions []error
+	in.Plan, ofFunctions = checkFunctions(ctx, in.Plan)
+	errs = append(errs, ofFunctions...)
 	switch {
 	case len(errs) > 0 && ctx.Err() != nil: // interrupted while waiting for a source
 		in.Err = context.Cause(ctx)
@@ -343,23 +344,6 @@ func (d *inputDescriber) tables(ctx context.Context, in *Input) (errs []error) {
 		now.Nodes = append(now.Nodes, planner.WithTable(n, planner.TableColumns(columns), version))
 	}
 	in.Plan = WithTables(in.Plan, now)
-	return errs
-}
-
-// checkFunctions finds a missing interpreter or a syntax error before the first row does.
-func checkFunctions(ctx context.Context, p *plan.Plan) (errs []error) {
-	checked := map[*udf.External]bool{nil: true}
-	for _, n := range p.Nodes {
-		f, _ := n.Impl.(*udf.External)
-		if checked[f] {
-			continue
-		}
-		checked[f] = true
-		defer f.Hold().Close() // all checks share an interpreter
-		if err := f.Check(ctx); err != nil {
-			errs = append(errs, fmt.Errorf("function %q (%s): %w", f.Name, n.At, err))
-		}
-	}
 	return errs
 }
 

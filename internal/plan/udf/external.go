@@ -26,6 +26,9 @@ type External struct {
 	// KeepsState lets a process function continue with the state of its other versions.
 	KeepsState bool
 	Spreads    bool // as in plan.Function
+	// Modules returns a digest of each of the user's modules that the code imports, by name. The ID
+	// does not cover these. It may be nil.
+	Modules func(context.Context) (map[string]string, error)
 }
 
 func (f *External) code() Code {

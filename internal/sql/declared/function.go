@@ -2,6 +2,7 @@ package declared
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"slices"
 	"strconv"
@@ -197,6 +198,10 @@ func (fs *Functions) pool() *python.Pool {
 	return fs.interpreters
 }
 
+func (fs *Functions) modulesOf(handler python.Handler, body string) func(context.Context) (map[string]string, error) {
+	return func(ctx context.Context) (map[string]string, error) { return fs.pool().Modules(ctx, handler, body) }
+}
+
 func (fs *Functions) asProcess(script string, f *binder.Function, o *Options) {
 	var keepsState bool
 	p := decodePython(script, f, o, option.Fields{
@@ -205,6 +210,7 @@ func (fs *Functions) asProcess(script string, f *binder.Function, o *Options) {
 	Externalize(f, p.version)
 	f.External.InFlight, f.External.Concurrency = p.rows, p.concurrency
 	f.External.KeepsState = keepsState
+	f.External.Modules = fs.modulesOf(p.handler, f.Code)
 	f.External.Handler = &python.Process{Pool: fs.pool(), Name: f.Name.Name, Body: f.Code, Handler: p.handler,
 		ParseJSON: f.ParseJSON, Timeout: p.timeout, Concurrency: p.concurrency}
 }
@@ -229,6 +235,7 @@ func (fs *Functions) inPython(script string, f *binder.Function, o *Options) {
 	Externalize(f, p.version)
 	f.External.InFlight, f.External.Concurrency = p.rows, p.concurrency
 	f.External.Spreads = spreads
+	f.External.Modules = fs.modulesOf(p.handler, f.Code)
 	f.External.Caller = &python.Function{Pool: fs.pool(), ID: f.External.ID, Name: f.Name.Name, Body: f.Code,
 		Handler: p.handler, Arguments: f.Arguments, Result: f.Result, ParseJSON: f.ParseJSON, Timeout: p.timeout,
 		Concurrency: p.concurrency}
