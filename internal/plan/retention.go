@@ -59,6 +59,11 @@ func (p *Plan) StateWarning(n *Node) string {
 	} else if !n.IsResult() {
 		subject = n.Clause() + " in " + subject
 	}
+	if n.Process != nil && n.Process.Call != nil {
+		return fmt.Sprintf("the state of %s can grow forever: it keeps each key until the function clears the key's "+
+			"state. To forget idle keys, add ttl = '30 days' to the function's options. "+
+			"That changes the result: a forgotten key starts over if it returns", subject)
+	}
 	text := fmt.Sprintf("the state of %s can grow forever: it keeps %s", subject, strings.Join(rows, ", and "))
 	switch period := p.groupedPeriod(n); {
 	case period != "":
@@ -136,6 +141,8 @@ func (n *Node) Clause() string {
 		return "now()"
 	case KindMemo:
 		return "the function call"
+	case KindProcess:
+		return "the process function"
 	case KindFinal:
 		return "final = true"
 	}

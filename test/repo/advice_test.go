@@ -85,7 +85,7 @@ type message struct {
 func TestMessagesAreSpelledForSQL(t *testing.T) {
 	have := survey(t)
 	options := matchesIn(t, "docs/reference/connectors.md", optionRow)
-	options = append(options, "connector", "begin", "state_ttl", "client_views") // only SQL has them
+	options = append(options, "connector", "begin", "state_ttl", "ttl", "client_views") // only SQL has them
 	commands := matchesIn(t, "docs/reference/cli.md", commandHeading)
 	listed := readAdviceList(t)
 	exempt := slices.Concat(listed[notInSQL], listed[sqlFirst])
