@@ -30,6 +30,9 @@ type SourceCapabilities struct {
 	// ends with them. Otherwise a run with --until-idle holds back the watermark after the last row,
 	// because a later run may find more.
 	Fixed bool
+	// Supplied means that the caller passes all rows to each start, like the constants of a script. An
+	// edit that replaces the source therefore loses no input.
+	Supplied bool
 	// Extends reports whether a split still begins with the data that it had, given two values of its Version.
 	// If it is nil, only equal versions do.
 	Extends func(was, now string) bool

@@ -152,7 +152,8 @@ type tableSource struct {
 }
 
 func (s *tableSource) node() *plan.Node {
-	spec := &plan.SourceSpec{Table: s.table, Identity: s.input.Capabilities().Location}
+	caps := s.input.Capabilities()
+	spec := &plan.SourceSpec{Table: s.table, Identity: caps.Location, Supplied: caps.Supplied}
 	n := &plan.Node{Name: s.name, Kind: plan.KindSource, Source: spec, Impl: s.input, At: s.at}
 	if s.reference.Mirrored.Name != "" {
 		n.Mirror = &s.reference.Mirrored

@@ -20,6 +20,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/base/dryrun"
 	"github.com/sabot-stream/sabot/internal/codec/jsonstream"
 	"github.com/sabot-stream/sabot/internal/codec/parquet"
+	"github.com/sabot-stream/sabot/internal/storage/frames"
 )
 
 // Source reads Parquet, Arrow IPC, Avro, CSV, JSON or plain text files. Only URL is required.
@@ -92,6 +93,7 @@ func (s Source) Capabilities() connectors.SourceCapabilities {
 		DiscoverEvery: max(0, s.Watch),
 		Archives:      true,
 		Fixed:         s.isOneFile(),
+		Supplied:      frames.IsURL(s.URL),
 		Extends:       extendsVersion,
 		WholeOf:       wholeOf,
 		OrderedSplits: true,

@@ -34,6 +34,7 @@ var notInDigest = map[string][]string{
 	"it only defers the failure of a row to the node that uses the value":  {"Carry"},
 	"it counts unless the source is a constant; see tableOf":               {"Source.Table"},
 	"it counts unless TimeExpr overrides it":                               {"Time.TimeCol"},
+	"the identity implies it":                                              {"Source.Supplied"},
 	"it marks state from which no view is built; see scan": {
 		"Inexact", ".Aggs.Partial", ".Aggs.NullIfPartial",
 	},

@@ -30,7 +30,7 @@ type Listing struct {
 // expired. WhyExpired then needs no listing.
 func IsRepeatable(source *plan.Node, progress Progress) bool {
 	isUnread := !hasRows(progress.Source) && !progress.Whole
-	return isUnread || source.Source.Constant || hasSnapshots(source)
+	return isUnread || source.Source.Constant || source.Source.Supplied || hasSnapshots(source)
 }
 
 // hasRows reports whether any row of a source has been read. source may be nil.

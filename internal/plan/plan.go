@@ -351,6 +351,8 @@ type SourceSpec struct {
 	SkipLost bool         `json:"skip_lost,omitempty"` // continue if unread rows have been deleted
 	Capture  *CaptureSpec `json:"capture,omitempty"`   // nil: the source is append-only
 	Constant bool         `json:"constant,omitempty"`  // its rows are part of the program
+	// Supplied is as in connectors.SourceCapabilities.
+	Supplied bool `json:"supplied,omitempty"`
 	// History makes the rows of a table that changes an append-only stream. Empty: they are a
 	// changelog.
 	History HistoryKind `json:"history,omitzero"`

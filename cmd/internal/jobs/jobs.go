@@ -10,6 +10,7 @@ import (
 	"github.com/sabot-stream/sabot/examples"
 	_ "github.com/sabot-stream/sabot/internal/base/nosubstrait" // for a fast start
 	_ "github.com/sabot-stream/sabot/internal/base/startheap"   // for a fast start
+	"github.com/sabot-stream/sabot/internal/storage/frames"
 	"github.com/sabot-stream/sabot/lambda"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/azure"
@@ -45,7 +46,7 @@ func Serve() {
 }
 
 // Buckets returns the optional object stores that these programs link.
-func Buckets() []objstore.Scheme { return []objstore.Scheme{gcs.Scheme(), azure.Scheme()} }
+func Buckets() []objstore.Scheme { return append(frames.Schemes(), gcs.Scheme(), azure.Scheme()) }
 
 // Build returns the selected job. Errors are deferred to the job's Plan method.
 func (f Flags) Build() *sabot.Job {

@@ -15,7 +15,8 @@ func ReadFrom(source connectors.Source) func(name string) []plan.Spec {
 
 // SourceSpec returns the spec of the source with a connector and some options, whose identity it sets.
 func SourceSpec(name string, source connectors.Source, options plan.SourceSpec) plan.Spec {
-	options.Identity = source.Capabilities().Location
+	caps := source.Capabilities()
+	options.Identity, options.Supplied = caps.Location, caps.Supplied
 	return plan.Named{Name: name, Spec: options, Impl: source}
 }
 
