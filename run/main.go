@@ -243,7 +243,7 @@ func (o mainOptions[P]) execute(ctx context.Context, line jobcmd.Line[P], opt Op
 		res, err = runStandalone(ctx, job, opt, progress)
 	}
 	opt.reportIfFailed(ctx, job, err)
-	onSignal := "Stopped " + res.position() + ". Run the same command again to resume."
+	onSignal := "Stopped " + res.position() + ". The next run resumes from there."
 	onStop := "Drained " + res.position() + ". All output is published, and a changed job can resume."
 	if len(res.Waiting) > 0 {
 		onStop = "Drained " + res.position() + ", except for the rows above. A changed job can resume."

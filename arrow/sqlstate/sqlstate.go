@@ -52,6 +52,7 @@ const (
 	DivisionByZero       Code = "22012"
 	InvalidParameter     Code = "22023"
 	WrongState           Code = "55000"
+	InUse                Code = "55006"
 	ReadOnlySetting      Code = "55P02"
 	TooLong              Code = "22001"
 	InvalidEscape        Code = "22025"

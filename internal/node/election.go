@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/control"
 	"github.com/sabot-stream/sabot/internal/storage/lease"
@@ -81,7 +82,7 @@ func (c candidate) lead(ctx context.Context) (t tenure, err error) {
 		}
 		h.activity.started.Store(true)
 		if !c.Wait {
-			return tenure{}, base.WithKind(base.Fenced, fmt.Errorf("job %q in bucket %s: %w; "+
+			return tenure{}, base.WithKind(base.Fenced, sqlstate.InUse.Errorf("job %q in bucket %s: %w; "+
 				"wait for it to end (--wait), stop it, or take the job over (--take-over)", h.Job.Name, h.Bucket, held))
 		}
 		if isStandby {

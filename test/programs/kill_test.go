@@ -197,7 +197,7 @@ func TestSignals(t *testing.T) {
 				if got := cmd.ProcessState.ExitCode(); got != code {
 					t.Fatalf("exit code %d, want %d\n%s", got, code, out.String())
 				}
-				mustContain(t, out.String(), "Run the same command again")
+				mustContain(t, out.String(), "The next run resumes from there")
 				s, _ := j.inspect()
 				if s.RowsRead == 0 || s.Finished {
 					t.Fatalf("no final checkpoint after the signal: %+v", s)
