@@ -158,9 +158,9 @@ jdbc: .tools/postgresql.jar ## install the JDBC driver of Postgres, for the test
 .tools/postgresql.jar:
 	mvn -q dependency:copy -Dartifact=org.postgresql:postgresql:42.7.4 -DoutputDirectory=.tools -Dmdep.stripVersion
 
-python-packages: .tools/python-packages/requirements ## download pyarrow and pytest, for the tests of the wheel; needs Python
+python-packages: .tools/python-packages/requirements ## download pyarrow, cloudpickle and pytest, for the tests of the wheel; needs Python
 
-python-tools: .tools/python-packages/requirements-full ## download Jupyter's kernel, mypy and twine, for the same tests
+python-tools: .tools/python-packages/requirements-full ## download Jupyter's kernel, pandas, Polars, mypy and twine, for the same tests
 
 # The tests install these into a new environment, without a network.
 .tools/python-packages/%: python/tests/%.txt

@@ -54,6 +54,7 @@ Classifier: Programming Language :: Python :: 3
 Classifier: Topic :: Database
 Classifier: Typing :: Typed
 Requires-Python: >=3.9
+Requires-Dist: cloudpickle>=3
 Requires-Dist: pyarrow>=18
 Description-Content-Type: text/markdown
 

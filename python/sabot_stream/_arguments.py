@@ -1,4 +1,4 @@
-"""Turns Python values into the flags of the program."""
+"""Turns Python values into the flags of the program, and the flags in its messages back into keywords."""
 
 from __future__ import annotations
 
@@ -6,11 +6,25 @@ import datetime
 import json
 import numbers
 import os
+import re
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Any
 
 # From the narrowest to the widest. A list of numbers has the widest type of its elements.
 NUMBER_TYPES = ["integer", "bigint", "numeric", "double precision"]
+
+# The flags that the program's messages recommend.
+SWITCHES = "allow-state-loss|claim|drain|fresh|take-over|until-idle|wait|yes"
+WITH_A_VALUE = "existing-output|forget|max-bad|on-bad-record|param|rebuild|resnapshot"
+SETTINGS = "bucket|cache-dir|memory|partitions|rate"
+FLAG = rf"""(?x)
+    \bsabot\ [a-z]+ (?:\ [\w.-]+)? (?:\ --[\w=-]+)+  # a command for a shell, which stays as it is
+    | (?<![\w-]) -- (?:
+        (?P<switch>{SWITCHES})
+        | (?P<name>{WITH_A_VALUE}) [=\ ] (?!(?:allows|and|does|or|to|with)\b) (?P<value>[\w%=]+(?:[.-]\w+)*)
+        | (?P<setting>{WITH_A_VALUE}|{SETTINGS})
+    ) (?![\w-])
+"""
 
 
 def option_flags(options: Mapping[str, object]) -> list[str]:
@@ -25,6 +39,22 @@ def option_flags(options: Mapping[str, object]) -> list[str]:
             if value is not None:
                 flags.append(f"--{name.replace('_', '-')}={text_of(value)}")
     return flags
+
+
+def with_keywords(message: str) -> str:
+    """Spells the flags in a message as a call in Python takes them: --rebuild totals becomes rebuild="totals"."""
+
+    def keyword(flag: re.Match[str]) -> str:
+        name = (flag["switch"] or flag["name"] or flag["setting"] or "").replace("-", "_")
+        if flag["switch"]:
+            return f"{name}=True"
+        if flag["setting"]:
+            return "params" if name == "param" else name
+        if name == "param":
+            return 'params={{"{0}": {2}}}'.format(*flag["value"].partition("="))
+        return f'{name}="{flag["value"]}"' if name else flag[0]
+
+    return re.sub(FLAG, keyword, message) if "--" in message else message
 
 
 def param_flags(params: Mapping[str, object] | None) -> list[str]:

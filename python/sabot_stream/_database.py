@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import operator
 import os
+import re
 from collections.abc import Generator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
@@ -14,11 +15,16 @@ from ._errors import Error
 from ._job import Job
 from ._process import Process
 from ._results import Commit, commit_of, read_table, with_decimals
+from ._supplies import Supplies, is_text
 
 if TYPE_CHECKING:
     import pyarrow
 
 LOG_SECONDS = 2  # between the lines with the progress of a statement in a log
+IN_USE = "55006"  # the code of the error for a job that is already running
+
+started: dict[tuple[str, str], Job] = {}  # the latest result of Database.start, by its bucket and its name
+os.register_at_fork(after_in_child=started.clear)  # they belong to the parent
 
 
 def connect(bucket: str | os.PathLike[str] | None = None, *, quiet: bool = False) -> Database:
@@ -44,30 +50,63 @@ class Database:
         self._bucket = bucket
         self._quiet = quiet
 
+    def _location(self) -> str:
+        return self._bucket or os.environ.get("SABOT_BUCKET") or ".sabot"
+
     def __repr__(self) -> str:
-        location = self._bucket or os.environ.get("SABOT_BUCKET") or ".sabot"
+        location = self._location()
         scheme, separator, rest = location.partition("://")
         if separator:  # without credentials
             location = f"{scheme}://{rest.partition('?')[0].rpartition('@')[2]}"
         return f"<Database {location}>"
 
-    def run(self, script: str | os.PathLike[str], *, params: Mapping[str, object] | None = None,
-            until_idle: bool = False, **options: object) -> Job:
-        """Runs the job in a file until its input ends or, with until_idle, until it has read all that is available.
+    def run(self, script: str | os.PathLike[str], *, name: str | None = None,
+            params: Mapping[str, object] | None = None, until_idle: bool = False, **options: object) -> Job:
+        """Runs a job until its input ends or, with until_idle, until it has read all that is available.
+
+        The script is a file, or SQL text, which needs a name. A parameter may be a data frame, as in FROM '${sales}',
+        or a function or class, as in handler = '${score}'.
 
         Ctrl-C stops the job after a final checkpoint. The next run resumes from there.
         """
-        return self._job(script, params, until_idle, options)._launch(in_background=False)
+        return self._launch(script, params, {"as": name, "until_idle": until_idle or None, **options}, False)
 
-    def start(self, script: str | os.PathLike[str], *, params: Mapping[str, object] | None = None,
-              until_idle: bool = False, **options: object) -> Job:
-        """Is like run, but returns once the job has started. The job runs until Job.stop, or until Python exits."""
-        return self._job(script, params, until_idle, options)._launch(in_background=True)
+    def start(self, script: str | os.PathLike[str], *, name: str | None = None,
+              params: Mapping[str, object] | None = None, until_idle: bool = False, **options: object) -> Job:
+        """Is like run, but returns once the job has started.
 
-    def _job(self, script: str | os.PathLike[str], params: Mapping[str, object] | None, until_idle: bool,
-             options: Mapping[str, object]) -> Job:
-        flags = self._flags(params, {"until_idle": until_idle or None, **options})
-        return Job([*flags, "--", os.fspath(script)], self._quiet)
+        The job runs until Job.stop, until Python exits, or until this process runs or starts the same job again.
+        """
+        return self._launch(script, params, {"as": name, "until_idle": until_idle or None, **options}, True)
+
+    def _launch(self, script: str | os.PathLike[str], params: Mapping[str, object] | None,
+                options: Mapping[str, object], in_background: bool) -> Job:
+        text = os.fspath(script)
+        # With a default name, the job of one cell would count as an edit of another, and delete its views.
+        if is_text(script) and options["as"] is None and not re.search(r"(?i)\bset\s+job\b", text):
+            raise ValueError('a job without a file needs a name, as in name="shop"')
+
+        def args(supplies: Supplies) -> list[str]:
+            flags = self._flags(supplies.params(params), options)
+            return [*flags, "--", supplies.script(text) if is_text(script) else text]
+
+        bucket = self._location() if "://" in self._location() else os.path.realpath(self._location())
+        job = Job(args, self._quiet)
+        try:
+            job._launch(in_background)
+        except Error as e:  # only the program knows the job's name, and whether the new script is valid
+            earlier = started.get((bucket, job.name))
+            if e.sqlstate != IN_USE or earlier is None or not earlier.running:
+                raise
+            Display(self._quiet, 0).notice(f"Stopping job {job.name}, which an earlier call has started.")
+            earlier.stop()
+            try:
+                job = Job(args, self._quiet)._launch(in_background)
+            except Error as again:
+                raise again from None
+        if in_background:
+            started[bucket, job.name] = job
+        return job
 
     def sql(self, statements: str, /, *values: object, params: Mapping[str, object] | None = None,
             **options: object) -> pyarrow.Table:
@@ -117,8 +156,11 @@ class Database:
             if record.get("event") == "progress":
                 display.progress(record["msg"])
 
+        def args(supplies: Supplies) -> list[str]:
+            return ["--arrow", *self._flags(supplies.params(params), options), *bind_flags(values)]
+
         text = statements.encode()
-        process = Process("sql", ["--arrow", *self._flags(params, options), *bind_flags(values)], display, on_event)
+        process = Process("sql", args, display, on_event)
         try:
             process.send(text)
             while True:

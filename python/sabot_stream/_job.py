@@ -8,6 +8,7 @@ from typing import Any
 
 from ._display import Display
 from ._process import Process, log
+from ._supplies import Supplies
 
 
 class Job:
@@ -19,7 +20,7 @@ class Job:
     rows_read: int
     """The rows that the job has read since its first start."""
 
-    def __init__(self, args: Sequence[str], quiet: bool) -> None:
+    def __init__(self, args: Callable[[Supplies], Sequence[str]], quiet: bool) -> None:
         self.name = ""
         self.checkpoint = 0
         self.rows_read = 0

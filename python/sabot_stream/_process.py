@@ -13,12 +13,15 @@ import signal
 import subprocess
 import sys
 import threading
+import types
 import warnings
 from collections.abc import Callable, Sequence
 from typing import Any, cast
 
+from ._arguments import with_keywords
 from ._display import Display, show
 from ._errors import Error, Warning
+from ._supplies import Supplies
 
 PACKAGE = os.path.dirname(os.path.abspath(__file__))
 PROGRAM = os.path.join(PACKAGE, "bin", "sabot")
@@ -38,10 +41,14 @@ def environment() -> dict[str, str]:
 
 
 class Process:
-    """One run of the program. A thread reads its standard error. The owner must read stdout, or call forward_stdout."""
+    """One run of the program. A thread reads its standard error. The owner must read stdout, or call forward_stdout.
 
-    def __init__(self, command: str, args: Sequence[str], display: Display,
+    The function args returns the arguments of the command. The files that it supplies last as long as the program.
+    """
+
+    def __init__(self, command: str, args: Callable[[Supplies], Sequence[str]], display: Display,
                  on_event: Callable[[dict[str, Any]], None]) -> None:
+        self._supplies = Supplies()
         self._display = display
         self._on_event = on_event
         self._warnings: collections.deque[str] = collections.deque()
@@ -50,19 +57,25 @@ class Process:
         self._stopping = False
         self._readers: list[threading.Thread] = []
         try:
-            # In a session of its own, the program does not get the Ctrl-C that is meant for another cell.
-            self._child = subprocess.Popen(
-                [PROGRAM, command, "--log-format=json", *args], stdin=subprocess.PIPE, stdout=subprocess.PIPE,
-                stderr=subprocess.PIPE, env={**environment(), "SABOT_PARENT_PID": str(os.getpid())},
-                start_new_session=True)
-        except OSError as e:
-            if e.errno == errno.E2BIG:
-                raise Error("the values are too large for a command line: read them from a file", "54000") from None
+            self._child = self._spawn([PROGRAM, command, "--log-format=json", *args(self._supplies)])
+        except BaseException:
+            self._supplies.remove()
             raise
         running.add(self)
         # A buffer would hide data from await_output.
         self.stdout = cast(io.RawIOBase, cast(io.BufferedReader, self._child.stdout).raw)
         self._read(cast(io.BufferedReader, self._child.stderr), self._interpret)
+
+    def _spawn(self, line: Sequence[str]) -> subprocess.Popen[bytes]:
+        variables = {**environment(), **self._supplies.environment(), "SABOT_PARENT_PID": str(os.getpid())}
+        try:
+            # In a session of its own, the program does not get the Ctrl-C that is meant for another cell.
+            return subprocess.Popen(line, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE,
+                                    env=variables, start_new_session=True)
+        except OSError as e:
+            if e.errno == errno.E2BIG:
+                raise Error("the values are too large for a command line: read them from a file", "54000") from None
+            raise
 
     def send(self, text: bytes) -> None:
         """Writes the whole standard input."""
@@ -102,6 +115,7 @@ class Process:
             self._display.write(printed.removesuffix("\n") + "\n")
         if record is None:
             return
+        record["msg"] = with_keywords(self._supplies.without_folder(record["msg"]))
         message, event = record["msg"], record.get("event")
         if event == "error":
             self._error = Error(message, record.get("sqlstate", "58000"))
@@ -139,7 +153,10 @@ class Process:
         """Issues the pending warnings in this thread, where the caller's filters can turn them into exceptions."""
         while self._warnings:
             self._display.clear()
-            warnings.warn(self._warnings.popleft(), Warning, stacklevel=level_of_caller())
+            # Unlike warn, this repeats a warning if a cell runs again.
+            caller = frame_of_caller()
+            warnings.warn_explicit(self._warnings.popleft(), Warning, caller.f_code.co_filename, caller.f_lineno,
+                                   caller.f_globals.get("__name__", "<unknown>"))
 
     def failure(self) -> Error | None:
         """Returns why the program has failed. It returns None while it runs, and after a requested stop."""
@@ -179,6 +196,7 @@ class Process:
             if reader is not threading.current_thread():  # the garbage collector may close a subscription there
                 reader.join(DRAIN_SECONDS)
         self._readers = []
+        self._supplies.remove()
         self._display.clear()
 
 
@@ -196,12 +214,12 @@ def log(level: str, message: str) -> None:
     logging.getLogger("sabot_stream").log(LOG_LEVELS.get(level, logging.WARNING), "%s", message)
 
 
-def level_of_caller() -> int:
-    """Returns the stacklevel of the innermost frame outside this package, as seen from the calling function."""
-    frame, level = sys._getframe(1), 1
+def frame_of_caller() -> types.FrameType:
+    """Returns the innermost frame outside this package."""
+    frame = sys._getframe(1)
     while frame.f_back is not None and os.path.dirname(frame.f_code.co_filename) == PACKAGE:
-        frame, level = frame.f_back, level + 1
-    return level
+        frame = frame.f_back
+    return frame
 
 
 @atexit.register

@@ -3,6 +3,7 @@ import signal
 import subprocess
 import sys
 import threading
+import warnings
 from pathlib import Path
 
 import pytest
@@ -51,6 +52,11 @@ def test_omitted_rows_are_warnings(db):
     with pytest.warns(sabot.Warning, match="omits 1 row") as warned:
         assert rows(db.sql("table j.v")) == [(2,)]
     assert warned[0].filename == __file__
+    with warnings.catch_warnings(record=True) as warned:
+        warnings.simplefilter("default")
+        for _ in range(2):
+            db.sql("table j.v")
+    assert len(warned) == 2
 
 
 def test_background_job_with_a_subscription_and_a_view(db, sell):

@@ -5,5 +5,11 @@ guide() {
 	take >want
 	take >>guide.py
 	take >>want
-	expect python guide.py <want
+	expect python -W error::UserWarning guide.py <want
+}
+
+notebook() {
+	take >cells.py
+	take >want
+	expect python -W error::UserWarning cells.py <want
 }
