@@ -48,17 +48,6 @@ func totals(p *sabot.Proc[string, order, receipt]) {
 	})
 }
 
-func hourly(p *sabot.Proc[string, order, receipt]) {
-	windows := sabot.NewMap[time.Time, int64](p, "windows", sabot.TTL(24*time.Hour))
-	p.OnRow(func(o order) error {
-		hour := o.At.Truncate(time.Hour)
-		cents, _ := windows.Get(hour)
-		windows.Put(hour, cents+o.Cents)
-		p.Emit(receipt{ID: o.ID, Total: cents + o.Cents})
-		return nil
-	})
-}
-
 func totalOf(ctx context.Context, bucket objstore.Bucket, account string) (any, error) {
 	state, err := view.Open(ctx, bucket, "shop")
 	if err != nil {
@@ -84,14 +73,12 @@ func TestAgentsAndTables(t *testing.T) {
 		large.Sink("alerts", sabottest.Sink[order]())
 		receipts := sabot.Process(orders.KeyBy("account"), "totals", totals)
 		receipts.Sink("receipts", sabottest.Sink[receipt]())
-		sabot.Process(orders.KeyBy("account"), "hourly", hourly).Sink("windows", sabottest.Sink[receipt]())
 	}), func(h *sabottest.Harness) {
 		large := order{"2", "bob", second(1), 100_00}
 		sabottest.Feed(h, "in",
 			order{"1", "ann", second(0), 1}, large, order{"3", "ann", second(2), 2}, order{"4", "ann", second(3600), 4})
 		sabottest.Want(h, "alerts", large)
 		sabottest.Want(h, "receipts", receipt{"1", 1}, receipt{"2", 100_00}, receipt{"3", 3}, receipt{"4", 7})
-		sabottest.Want(h, "windows", receipt{"1", 1}, receipt{"2", 100_00}, receipt{"3", 3}, receipt{"4", 4})
 	})
 }
 

@@ -29,7 +29,7 @@ func TestDocExamples(t *testing.T) {
 		t.Error("README.md has no tested example")
 	}
 	shared := newServers(t)
-	for _, page := range append(doctest.Guides(t), readme) {
+	for _, page := range append(doctest.Guides(t), readme, doctest.Read(t, "docs/start/coming-from.md")) {
 		name := strings.TrimSuffix(filepath.Base(page.Path), ".md")
 		for _, section := range page.Sections {
 			t.Run(name+"/"+cmp.Or(section.Script, "steps"), func(t *testing.T) { runSection(t, section, shared) })

@@ -65,7 +65,7 @@ func Root(t testing.TB) string {
 }
 
 // Guides returns the pages of all sections of the documentation. It omits the generated pages, and
-// coming-from.md, all of whose blocks are tested in examples/comingfrom.
+// coming-from.md, whose unmarked blocks are tested in examples/comingfrom.
 func Guides(t testing.TB) (pages []Page) {
 	t.Helper()
 	paths, err := fs.Glob(os.DirFS(Root(t)), "docs/*/*.md")
