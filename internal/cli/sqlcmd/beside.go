@@ -110,6 +110,7 @@ func (b *Beside) Query(ctx context.Context, q view.Query) (view.Answer, error) {
 // remaining jobs, on which every query of the catalog would fail.
 func (b *Beside) Serve(ctx context.Context, job string) {
 	b.sessions.DefaultJob = job
+	b.sessions.RunsDefaultJob = true
 	if b.server.Users != nil {
 		b.sessions.Job = job
 	}

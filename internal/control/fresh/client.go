@@ -46,6 +46,7 @@ type Client struct {
 	cache  *view.Cache
 	clock  clock.Clock
 	http   *http.Client
+	hosted string // see Host
 
 	life    context.Context //nolint:containedctx // calls outlive the requests that have caused them
 	end     context.CancelFunc
@@ -64,6 +65,10 @@ func NewClient(bucket objstore.Bucket, cache *view.Cache) *Client {
 	c.life, c.end = context.WithCancel(context.Background())
 	return c
 }
+
+// Host declares that this process runs a job, and exits if the job stops. Syncs then wait for the
+// job's start, instead of reporting how its previous process has ended. Host must precede Sync.
+func (c *Client) Host(job string) { c.hosted = job }
 
 // Close ends all calls.
 func (c *Client) Close() {

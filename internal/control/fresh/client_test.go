@@ -319,6 +319,30 @@ func TestJobsThatCannotCatchUp(t *testing.T) {
 	}
 }
 
+// The server of a restarted container accepts clients before its job has taken the lease.
+func TestSyncWaitsForTheStartOfAHostedJob(t *testing.T) {
+	for name, leave := range map[string]func(*rig){
+		"stopped": func(*rig) {},
+		"killed":  func(r *rig) { r.setLease("old", "missing.sock") },
+		"failed": func(r *rig) {
+			r.put("FAILURES", `{"incidents": [{"kind": "FAILURE", "text": "no such table", "nonce": "1"}]}`)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newRig(t)
+			leave(r)
+			r.client.Host("shop")
+			wait := r.begin(t.Context(), Options{})
+			tier.Wait(t, "the client to outwait a failover", func() bool {
+				return time.Duration(r.clock.skipped.Load()) > failoverPatience
+			})
+			r.lead("new")
+			r.nextCall().answer <- coord.SyncReply{Done: true, Manifest: r.commit(func(*pb.Manifest) {})}
+			r.wantEpoch(wait, 2)
+		})
+	}
+}
+
 func TestLocalSocket(t *testing.T) {
 	r := newRig(t)
 	s, _ := r.lead("a")

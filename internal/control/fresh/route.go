@@ -66,7 +66,11 @@ func (j *job) call(r request) (Reply, error) {
 			return finished, err
 		}
 	}
-	reply, err := j.callAt(*c.location, r)
+	at := *c.location
+	reply, err := j.callAt(at, r)
+	if errors.Is(err, ErrUnreachable) && j.name == j.client.hosted && serverInProcess(at) == nil {
+		return j.search(fmt.Sprintf("this process has yet to start it (%v)", err)), nil
+	}
 	if err != nil {
 		c.location = nil
 	}

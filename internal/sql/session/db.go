@@ -50,6 +50,8 @@ type Options struct {
 	Job string
 	// DefaultJob is the database of the sessions whose Database names no job. It may be empty.
 	DefaultJob string
+	// RunsDefaultJob is set if this process runs that job. Fresh reads then wait for its start.
+	RunsDefaultJob bool
 
 	// Mirrors belong to DefaultJob. Queries read the columns that the job does not store from their
 	// databases. The owner's CREATE MIRROR does the same for any job that has such a mirror.
@@ -117,6 +119,9 @@ func Open(opt Options) *DB {
 	if opt.Bucket != nil {
 		db.cache = view.NewTieredCache(opt.Bucket, cacheBytes, opt.Disk)
 		db.syncs = fresh.NewClient(opt.Bucket, db.cache)
+		if opt.RunsDefaultJob {
+			db.syncs.Host(opt.DefaultJob)
+		}
 	}
 	return db
 }
