@@ -311,6 +311,19 @@ func TestBenchApp(t *testing.T) {
 	}
 }
 
+// The benchmark fails unless sabot verify finds each view equal, and each fresh read has its write.
+func TestBenchAppSoak(t *testing.T) {
+	tier.Full(t)
+	url := servertest.StartPostgres(t).URL("postgres")
+	sabot := programtest.Path(t, "cmd/sabot")
+	got := bench(t, "app", "--postgres", url, "--rows=3000", "--views=4", "--soak=12s", "--sabot", sabot, "--json")
+	for _, name := range []string{"fresh reads", "resident memory, late", "goroutines, late", "bucket, late"} {
+		if got[name].Value == 0 {
+			t.Errorf("figure %q is missing from %+v", name, got)
+		}
+	}
+}
+
 // The benchmark fails unless each report matches PostgreSQL's answer.
 func TestBenchTPCC(t *testing.T) {
 	tier.Full(t)

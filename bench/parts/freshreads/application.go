@@ -34,6 +34,8 @@ type Application struct {
 	Reads    int           `help:"Instead of edits, measure this many warm reads of each kind. PostgreSQL must run on this machine." placeholder:"N"`
 	Refresh  time.Duration `help:"Instead of edits, compare with a REFRESH at this interval. PostgreSQL must run on this machine." placeholder:"DURATION"`
 	Follow   []int         `help:"Instead of edits, measure a server with each of these numbers of subscribers." placeholder:"N"`
+	Soak     time.Duration `help:"Instead of measuring edits, look for leaks and wrong rows for this long, with kills, migrations and changing views." placeholder:"DURATION"`
+	Sabot    string        `default:"bin/sabot" help:"Path of the sabot program, for --soak."`
 	Profile  string        `help:"File for the CPU profile of the server of --reads or --follow."`
 	JSON     bool          `help:"Print the figures as JSON."`
 }
@@ -94,6 +96,9 @@ func (o Application) Bench(ctx context.Context, program []string, w io.Writer) (
 		return err
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
+	if o.Soak > 0 {
+		return a.soak(ctx, script, dir, w)
+	}
 	store, folder := objstore.Bucket(mem.New()), filepath.Join(dir, "bucket")
 	if o.Reads > 0 {
 		script += "\nCREATE MATERIALIZED VIEW small AS " + smallQuery + ";"
@@ -296,15 +301,20 @@ func (a *application) measureSubscribers(ctx context.Context, bucket string, pro
 
 // transact changes random orders with one of their items.
 func (a *application) transact(ctx context.Context, isOver *atomic.Bool) error {
+	const change = `WITH item AS (UPDATE items SET cents = cents + 1 WHERE id = 2 * $1)
+		UPDATE orders SET status = (status + 1) % 5 WHERE id = $1`
+	return a.repeat(ctx, isOver, change, func() []any { return []any{1 + rand.N(a.orders)} })
+}
+
+// repeat runs a statement in PostgreSQL at the rate of the transactions.
+func (a *application) repeat(ctx context.Context, isOver *atomic.Bool, statement string, arguments func() []any) error {
 	conn, err := pgx.Connect(ctx, a.database)
 	if err != nil {
 		return err
 	}
 	defer conn.Close(ctx)
-	const change = `WITH item AS (UPDATE items SET cents = cents + 1 WHERE id = 2 * $1)
-		UPDATE orders SET status = (status + 1) % 5 WHERE id = $1`
 	for due := time.Tick(time.Second / time.Duration(a.Rate)); !isOver.Load(); <-due {
-		if _, err := conn.Exec(ctx, change, 1+rand.N(a.orders)); err != nil {
+		if _, err := conn.Exec(ctx, statement, arguments()...); err != nil {
 			return err
 		}
 	}
