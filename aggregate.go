@@ -114,10 +114,11 @@ func Avg(column string) Agg { return Agg{Func: plan.AvgAgg, Column: column} }
 // a single value.
 func StdDev(column string) Agg { return Agg{Func: plan.StdDevAgg, Column: column} }
 
-// First returns the column's value at the earliest event time. Ties go to the smallest value.
+// First returns the column's value at the earliest event time. Rows with equal times are ordered as
+// in [Keyed.KeepLast]. In [Keyed.Over], they compare by value, unlike for [FirstValue].
 func First(column string) Agg { return Agg{Func: plan.FirstAgg, Column: column} }
 
-// Last returns the column's value at the latest event time. Ties go to the largest value.
+// Last returns the column's value at the latest event time. Ties are broken as for [First].
 func Last(column string) Agg { return Agg{Func: plan.LastAgg, Column: column} }
 
 // ArgMin returns the value of column in the row where by is smallest. Ties go to the smallest

@@ -74,8 +74,9 @@ func (f Frame) Exclude(rows Exclusion) Frame {
 	return f
 }
 
-// By sets the sort order, which defaults to event time. Ties are broken by event time, and then by
-// all columns that the job reads.
+// By sets the sort order, which defaults to event time. If it ends with the event time, rows with
+// equal times keep their order in the input, as in [Keyed.KeepLast], or the reverse if it descends.
+// Other ties are broken by event time, and then by all columns that the job reads.
 func (f Frame) By(columns ...Order) Frame {
 	f.spec.By = slices.Clone(f.spec.By)
 	for _, o := range columns {
@@ -119,7 +120,7 @@ func (k *Keyed) Over(name string, f Frame, aggs ...Agg) *Stream {
 		out.job().problem(n.At, "the frame of %q has no rows before the current one: RowsBefore and TimeBefore need a "+
 			"positive limit, and AllBefore has none", name)
 	}
-	n.Over = &f.spec
+	n.Over, n.Notes.NeedsArrival = &f.spec, true
 	return out.results(list)
 }
 

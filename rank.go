@@ -53,8 +53,8 @@ func DenseTies() TopOption { return topOption(func(s *plan.TopSpec) { s.Ties, s.
 //
 //	best := sales.KeyBy("category").Top("best", 3, sabot.Desc("amount"), sabot.Rank("place"))
 //
-// Ties are broken by event time and then by all columns that the job reads, so the result does not
-// depend on arrival order. With n = 1 and no sort column, they are broken as in [Keyed.KeepLast].
+// Without sort columns, or if the last is the event time, rows with equal times are ordered as in
+// [Keyed.KeepLast]. Other ties are broken by event time and then by all columns that the job reads.
 //
 // The output is a changelog; see [Stream.Changes] and [Stream.Final]. If the key includes a
 // window's end, the output is instead append-only, and is emitted when the watermark passes the
@@ -63,7 +63,7 @@ func DenseTies() TopOption { return topOption(func(s *plan.TopSpec) { s.Ties, s.
 //	hourly.KeyBy("category", "window_end").Top("best", 3, sabot.Desc("amount"))
 func (k *Keyed) Top(name string, n int, options ...TopOption) *Stream {
 	out, node := k.input().then(plan.KindTop, name, nil)
-	node.Top = &plan.TopSpec{N: n}
+	node.Top, node.Notes.NeedsArrival = &plan.TopSpec{N: n}, true
 	for _, o := range options {
 		o.top(node.Top)
 	}
@@ -95,13 +95,17 @@ func (k *Keyed) KeepFirst(name string, within time.Duration) *Stream {
 // [Stream.Changes] and [Stream.Final]. The name identifies the operator's state.
 //
 // Among rows with equal event times, the last in its split wins. Between splits, the one that was
-// discovered later wins. Rows from a join or an aggregation have no position, and compare by value.
+// discovered later wins. Rows keep these positions through lookups, as-of joins, joins with
+// [CurrentRows] and append-only [Keyed.Over]. The rows of a process function with [InTimeOrder] are
+// in the order of their emission. Changelogs, and the results of other stateful operators, have no
+// positions, and compare by value.
 //
 // If within is positive, a row that follows the previous row by more than within does not replace
 // it: both stay in the result.
 func (k *Keyed) KeepLast(name string, within time.Duration) *Stream {
 	out, node := k.input().then(plan.KindTop, name, nil)
 	node.Top = &plan.TopSpec{N: 1, Latest: true, Within: out.job().nonNegative(node, "the time limit", within)}
+	node.Notes.NeedsArrival = true
 	out.job().requireName(node, "KeepLast")
 	return out
 }

@@ -24,6 +24,7 @@ var notInDigest = map[string][]string{
 	"binding moves it into other fields, or nodes of this kind never have it": {
 		"Filter.Agg", "Filter.KeepName", "Filter.Path", ".Result", ".Aggs.Default", ".Agg.Default", ".OfList", ".Separator",
 		".By.Expr", ".OrderBy.Expr", "Over.Changelog", "Normalize.As", "History.Duplicates", "History.Stored",
+		".Aggs.IsByEventTime",
 	},
 	"only queries that run once have it": {"Bounded", "Source.Retracts", "Join.Smaller"},
 	"it selects columns or describes their storage, and verify compares the tables": {

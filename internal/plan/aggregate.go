@@ -12,7 +12,7 @@ const (
 	MaxAgg            AggFunc = "max"
 	AvgAgg            AggFunc = "avg"    // likewise
 	StdDevAgg         AggFunc = "stddev" // of a sample, with the type of avg; null for a single value
-	FirstAgg          AggFunc = "first"  // by event time, ties by value
+	FirstAgg          AggFunc = "first"  // by event time, then by position, then by value
 	LastAgg           AggFunc = "last"
 	ArgMinAgg         AggFunc = "arg_min" // of the row with the smallest By, ties by value
 	ArgMaxAgg         AggFunc = "arg_max"
@@ -85,6 +85,10 @@ type Agg struct {
 	// NullIfPartial makes the result null in those groups. It is set only for windows, since other
 	// groups would stay null forever.
 	NullIfPartial bool `json:"null_if_partial,omitzero"`
+
+	// IsByEventTime marks an arg_min or arg_max that stands for first or last in SQL. The planner restores
+	// that function if the rows have positions.
+	IsByEventTime bool `json:"by_event_time,omitzero"`
 
 	// The job builder moves these to a projection, so plans never have them.
 	Result    *Expr  `json:"-"` // an expression over other aggregates, instead of Func

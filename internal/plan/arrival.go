@@ -11,3 +11,6 @@ type ArrivalSpec struct {
 }
 
 func (s ArrivalSpec) describe(n *Node) { n.Kind, n.Arrival = KindArrival, &s }
+
+// ArrivalColumn is the temporary ArrivalSpec.Position that the planner adds for Notes.NeedsArrival.
+const ArrivalColumn = ":arrival"

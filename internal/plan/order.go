@@ -46,7 +46,7 @@ func (n *Node) ignoresOrder() bool {
 }
 
 // needsOrder reports whether the result may depend on the order of the rows. The other built-in
-// functions break their ties by value.
+// functions break their ties by position or by value.
 func (a Agg) needsOrder() bool {
 	switch a.Func {
 	case CustomAgg, QuantileAgg, ArrayAgg, CollectAgg:

@@ -294,7 +294,9 @@ type Node struct {
 type Notes struct {
 	Groups    bool // for a KeyBy: its rows are aggregated, so its key appears in a result
 	ChosenKey bool // for a KeyBy: the planner has chosen its key, and the job does not name these columns
-	// Temporary is set for a projection that adds its columns only for the next operator.
+	// NeedsArrival asks the planner to let an over or a top break ties in event time by ArrivalColumn.
+	NeedsArrival bool
+	// Temporary is set for a step that adds its columns only for the next operator.
 	Temporary bool
 	// DropsTemporary is set for a projection that only removes such columns from the result of that operator.
 	DropsTemporary bool

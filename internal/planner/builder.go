@@ -51,9 +51,9 @@ type typedNode struct {
 
 	prefix string // of the Scope in which it was added
 
-	shuffled bool // its rows have passed a KeyBy
-	inOrder  bool // its rows are in the order in which a process function in time order has emitted them
-	captured bool // it is downstream of a captured table
+	shuffled     bool // its rows have passed a KeyBy
+	hasPositions bool // its rows can have batch.Rows.Positions
+	captured     bool // it is downstream of a captured table
 	// passesRetractions is set if it retracts a row only when a captured table does.
 	passesRetractions bool
 
@@ -82,6 +82,7 @@ func (b *Builder) Enter(s Scope) (leave func()) {
 //   - after a captured table, the operator that turns its upserts into a changelog
 //   - before a sink of a changelog, the conversion to upserts or inserts
 //   - projections for nested fields that serve as keys, and for the types of a union
+//   - a column with the order of arrival, for plan.Notes.NeedsArrival
 //   - a shuffle before a call whose answers must be stored
 //
 // If an equal call of a process function has been added before, Add returns that node instead.
@@ -150,12 +151,6 @@ func (b *Builder) TypeOf(n *plan.Node) operator.RowType { return b.nodes[n.ID].O
 
 // IsShuffled reports whether the rows of a node have passed a KeyBy, and so have left the stage of the sources.
 func (b *Builder) IsShuffled(n *plan.Node) bool { return b.nodes[n.ID].shuffled }
-
-// KeepsArrival reports whether the rows of a node that have equal event times come in a defined order: that of
-// their splits, or that in which a process function has emitted them.
-func (b *Builder) KeepsArrival(n *plan.Node) bool {
-	return !b.nodes[n.ID].shuffled || b.nodes[n.ID].inOrder
-}
 
 // Reaches reports whether the rows of one node of the builder reach another.
 func (b *Builder) Reaches(from, to *plan.Node) bool {
@@ -279,13 +274,8 @@ func (b *Builder) bind(n *typedNode) error {
 		n.captured = n.captured || in.captured
 		n.passesRetractions = n.passesRetractions || (in.passesRetractions && !endsRetractions)
 	}
-	switch n.Spec.Kind {
-	case plan.KindProcess:
-		n.inOrder = n.Spec.Process.InTimeOrder
-	case plan.KindProject, plan.KindFilter, plan.KindUnnest, plan.KindCall:
-		n.inOrder = n.inputs[0].inOrder
-	}
 	b.register(n)
+	n.hasPositions = positionUseOf(&n.Node, func(id int) bool { return b.nodes[id].hasPositions }).offers()
 	return nil
 }
 

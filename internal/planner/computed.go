@@ -31,6 +31,15 @@ func (b *Builder) resolveAndBind(spec *plan.Node, inputs []*typedNode) (*typedNo
 		}
 		return b.resolveAndBind(n.Spec, inputs)
 	}
+	if n.Spec.Notes.NeedsArrival {
+		n.Spec.Notes.NeedsArrival = false
+		in, err := b.withArrival(n)
+		if err != nil {
+			return nil, err
+		}
+		return b.resolveAndBind(n.Spec, []*typedNode{in})
+	}
+	restoreFirstAndLast(n)
 	if err := b.bind(n); err != nil {
 		return nil, err
 	}
@@ -135,7 +144,11 @@ func (n *typedNode) temporaryInputs() (names []string) {
 		for i := 0; in.Spec.Notes.Temporary && i < len(in.Spec.Project); i++ {
 			names = append(names, in.Spec.Project[i].Name)
 		}
-		if in.partitions() || n.Spec.Kind == plan.KindLateRows {
+		isArrival := in.Spec.Notes.Temporary && in.Spec.Arrival != nil // it follows the projection
+		if isArrival {
+			names = append(names, in.Spec.Arrival.Position)
+		}
+		if isArrival || in.partitions() || n.Spec.Kind == plan.KindLateRows {
 			names = append(names, in.temporaryInputs()...)
 		}
 	}

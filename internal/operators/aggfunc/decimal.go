@@ -126,33 +126,31 @@ func (a *decimalSum) unwrapped(sum decimal.Num, wraps int64) numeric.Number {
 type decimalExtreme struct{ extreme }
 
 func (a *decimalExtreme) accumulators() []arrow.Field {
-	return []arrow.Field{
-		{Name: "upper", Type: types.Int64, Nullable: true},
-		{Name: "lower", Type: types.Int64},
-		{Name: "at", Type: types.Int64},
-	}
+	return a.withPlace(
+		arrow.Field{Name: "upper", Type: types.Int64, Nullable: true},
+		arrow.Field{Name: "lower", Type: types.Int64})
 }
 
 func (a *decimalExtreme) update(acc []objstate.Column, rows []int32, slots []uint32) {
-	valid, times := acc[0].Valid, acc[2].Ints
+	valid := acc[0].Valid
 	for k, s := range slots {
 		r := rows[k]
 		if a.IsNull(int(r)) {
 			continue
 		}
-		v, now := a.Decimals[r], a.time(r)
-		if !valid[s] || a.better(now, times[s], v.Cmp(operator.DecimalAt(acc, s))) {
+		v, at := a.Decimals[r], a.placeOf(r)
+		if !valid[s] || a.better(acc, s, at, v.Cmp(operator.DecimalAt(acc, s))) {
 			operator.SetDecimal(acc, s, v)
-			valid[s], times[s] = true, now
+			a.accept(acc, s, at)
 		}
 	}
 }
 
 func (a *decimalExtreme) merge(acc []objstate.Column, i uint32, from []objstate.Column, j uint32) bool {
-	v, at := operator.DecimalAt(from, j), from[2].Ints[j]
-	if from[0].Valid[j] && (!acc[0].Valid[i] || a.better(at, acc[2].Ints[i], v.Cmp(operator.DecimalAt(acc, i)))) {
+	v, at := operator.DecimalAt(from, j), a.placeIn(from, j)
+	if from[0].Valid[j] && (!acc[0].Valid[i] || a.better(acc, i, at, v.Cmp(operator.DecimalAt(acc, i)))) {
 		operator.SetDecimal(acc, i, v)
-		acc[0].Valid[i], acc[2].Ints[i] = true, at
+		a.accept(acc, i, at)
 	}
 	return true
 }

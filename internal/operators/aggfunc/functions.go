@@ -163,13 +163,15 @@ func newExtreme(c call) (aggregate, error) {
 	if c.Changelog {
 		return newRanked(c)
 	}
-	e := extreme{argument: argument{col: c.col}, timed: c.byTime, greatest: c.greatest}
+	e := extreme{argument: argument{col: c.col}, timed: c.byTime, greatest: c.greatest, timeColumn: 1}
+	e.positioned = c.usesPositions()
 	switch layout := types.LayoutOf(c.argType()); layout {
 	case types.Int, types.Uint, types.Bool:
 		return &intExtreme{extreme: e, unsigned: c.unsigned64(), boolean: layout == types.Bool}, nil
 	case types.Float:
 		return &floatExtreme{e}, nil
 	case types.Decimal:
+		e.timeColumn = 2
 		return &decimalExtreme{e}, nil
 	case types.Bytes:
 		if t := c.argType(); types.IsString(t) || types.IsExtension(t) {

@@ -1,6 +1,8 @@
 package aggfunc
 
 import (
+	"strings"
+
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
@@ -20,6 +22,11 @@ type ranked struct {
 	value    operator.KeyFields // decodes the last field of a key
 	signs    []int8
 	values   *multiset // nil unless the input is a changelog of groups
+
+	// With positioned, the position of a row ranks between its event time and its value.
+	positioned bool
+	rows       batch.Rows
+	ends       []int // scratch for replaces
 }
 
 func newRanked(c call) (aggregate, error) {
@@ -29,7 +36,7 @@ func newRanked(c call) (aggregate, error) {
 	}
 	keys, err := rowstore.NewKeyEncoder(c.in, c.byTime, cols...)
 	keys.Verbatim = true
-	r := &ranked{KeyEncoder: keys, greatest: c.greatest}
+	r := &ranked{KeyEncoder: keys, greatest: c.greatest, positioned: c.usesPositions()}
 	r.value.First = len(keys.Fields) - 1
 	if c.AnyRowLeaves && c.Changelog {
 		return &objectAgg{f: heapExtreme{r}}, err
@@ -46,12 +53,16 @@ func newRanked(c call) (aggregate, error) {
 // The accumulator is null if the group has no values, or if a change since the last emit may
 // have replaced its best key.
 func (a *ranked) accumulators() []arrow.Field {
-	return []arrow.Field{{Name: "best", Type: arrow.BinaryTypes.Binary, Nullable: true}}
+	fields := []arrow.Field{{Name: "best", Type: arrow.BinaryTypes.Binary, Nullable: true}}
+	if a.positioned {
+		fields = append(fields, positionField())
+	}
+	return fields
 }
 
 func (a *ranked) Bind(b *batch.Batch) {
 	a.KeyEncoder.Bind(b)
-	a.signs = b.Signs
+	a.signs, a.rows.Positions = b.Signs, b.Positions
 }
 
 // better reports whether key ranks before old.
@@ -63,8 +74,29 @@ func (a *ranked) better(key []byte, old string) bool {
 	return order < 0
 }
 
+// offer stores the key of an append-only row in a slot, if it ranks before the best one.
+func (a *ranked) offer(acc []objstate.Column, slot uint32, key []byte, position int64) {
+	if acc[0].Valid[slot] && !a.replaces(acc, slot, key, position) {
+		return
+	}
+	acc[0].Strings[slot], acc[0].Valid[slot] = string(key), true
+	if a.positioned {
+		operator.SetPosition(&acc[1], slot, position)
+	}
+}
+
+func (a *ranked) replaces(acc []objstate.Column, slot uint32, key []byte, position int64) bool {
+	best := acc[0].Strings[slot]
+	if a.positioned && position != operator.PositionAt(&acc[1], slot) {
+		a.ends, _ = a.Decoder.Split(key, a.ends[:0]) // it is a valid key
+		if time := key[:a.ends[0]]; strings.HasPrefix(best, text.UnsafeString(time)) {
+			return position > operator.PositionAt(&acc[1], slot) == a.greatest
+		}
+	}
+	return a.better(key, best)
+}
+
 func (a *ranked) update(acc []objstate.Column, rows []int32, slots []uint32) {
-	best, valid := acc[0].Strings, acc[0].Valid
 	for k, s := range slots {
 		key := a.KeyEncoder.Of(rows[k])
 		if key == nil {
@@ -72,8 +104,8 @@ func (a *ranked) update(acc []objstate.Column, rows []int32, slots []uint32) {
 		}
 		if a.values != nil {
 			a.count(acc, s, key, operator.SignAt(a.signs, rows[k]))
-		} else if !valid[s] || a.better(key, best[s]) {
-			best[s], valid[s] = string(key), true
+		} else {
+			a.offer(acc, s, key, a.rows.Position(int(rows[k])))
 		}
 	}
 }
@@ -87,10 +119,14 @@ func (a *ranked) count(acc []objstate.Column, slot uint32, key []byte, sign int6
 }
 
 func (a *ranked) merge(acc []objstate.Column, i uint32, from []objstate.Column, j uint32) bool {
-	best, valid := acc[0].Strings, acc[0].Valid
-	if other := from[0].Strings[j]; from[0].Valid[j] && (!valid[i] || a.better([]byte(other), best[i])) {
-		best[i], valid[i] = other, true
+	if !from[0].Valid[j] {
+		return true
 	}
+	position := int64(0)
+	if a.positioned {
+		position = operator.PositionAt(&from[1], j)
+	}
+	a.offer(acc, i, []byte(from[0].Strings[j]), position)
 	return true
 }
 

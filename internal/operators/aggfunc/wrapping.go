@@ -13,7 +13,7 @@ const wrapsColumn = "wraps"
 
 // optional reports whether state may lack an accumulator. Such accumulators come last.
 func optional(accumulator string) bool {
-	return accumulator == exactColumn || accumulator == wrapsColumn
+	return accumulator == exactColumn || accumulator == wrapsColumn || accumulator == positionColumn
 }
 
 // wrappingSum is a sum of a group that cannot refuse a row: over a changelog, the row would be

@@ -110,3 +110,8 @@ func (Kind) UsesEventTime(n *operator.Node) bool {
 	aggs, err := groupAggregates(n)
 	return err != nil || aggs.UsesEventTime()
 }
+
+// Positions implements operator.Positional.
+func (Kind) Positions(n *operator.Node) (uses, forwards bool) {
+	return aggfunc.UsesPositions(n.Spec.Aggregate.Aggs, n.In[0]), false
+}

@@ -34,6 +34,7 @@ type asOf struct {
 	age       base.Time       // maximum age of a match; -1: no limit
 	key       []int           // key columns of the right input
 	change    int             // stored field of the right input for plan.JoinSpec.Change; -1: none
+	position  int             // column of the left table that is operator.PositionColumn; -1: none
 	// reached is the time up to which results are final or versions may have expired. closed is its
 	// value when earlier input ended, or base.NoTime.
 	reached, closed base.Time
@@ -82,6 +83,11 @@ func newAsOf(n *operator.Node, lane operator.Lane) (operator.Operator, error) {
 			return nil, err
 		}
 		specs[i] = objstate.Spec{Name: table.Name, Schema: stored.Schema}
+	}
+	a.position = -1
+	if n.Positioned {
+		a.position = len(specs[0].Schema)
+		specs[0].Schema = append(specs[0].Schema, operator.PositionColumn)
 	}
 	const periodWidth = base.Time(1_000_000)
 	for i, table := range []joinTable{t.left, t.right} {
@@ -153,6 +159,11 @@ func (a *asOf) Batch(in int, b *batch.Batch, out operator.Collector) error {
 	}
 	to.rows.Bind(cols)
 	to.rows.Put(to.table.Written, rows, entries)
+	if in == 0 && a.position >= 0 {
+		for k, row := range rows {
+			operator.SetPosition(&to.table.Written[a.position], entries[k], b.Position(int(row)))
+		}
+	}
 	if late == nil {
 		return nil
 	}
@@ -264,6 +275,9 @@ func (a *asOf) join(slot, e uint32, out operator.Collector) error {
 	left.rows.AppendRow(to.sides[0], 0, left.table.Cols, e)
 	a.latest.rows.AppendRow(to.sides[1], 0, a.latest.entries.Cols, version)
 	to.meta.Add(int64(at), a.keys.Hash(slot), a.keys.Key(slot))
+	if a.position >= 0 {
+		to.meta.Positions = append(to.meta.Positions, operator.PositionAt(&left.table.Cols[a.position], e))
+	}
 	to.n++
 	if operator.BatchFull(to.n, to.sides[0].StringBytes()+to.sides[1].StringBytes()) {
 		return a.emit(out)

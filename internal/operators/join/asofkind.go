@@ -117,3 +117,6 @@ func (AsOfKind) View(n *plan.Node, t *pb.Table) (*operator.View, error) {
 
 // UsesEventTime implements operator.TimeDependent.
 func (AsOfKind) UsesEventTime(*operator.Node) bool { return true }
+
+// Positions implements operator.Positional. A result has the position of its left row.
+func (AsOfKind) Positions(*operator.Node) (uses, forwards bool) { return false, true }

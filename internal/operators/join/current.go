@@ -19,18 +19,30 @@ func DeferredTable(join string) string { return join + ".left" }
 type currentJoin struct {
 	*join
 	stateStore *objstate.Store
+	positioned bool
 	barrier    uint64 // at which rows are being deferred; 0: none
 	index      uint64 // of the next row at that barrier
 }
 
-func newCurrentJoin(j *join, store *objstate.Store) *currentJoin {
+func newCurrentJoin(j *join, store *objstate.Store, positioned bool) *currentJoin {
 	// Deferred rows may lack their key columns. A null key needs no check, because the table stores none.
 	j.state[0].key = nil
-	return &currentJoin{join: j, stateStore: store}
+	return &currentJoin{join: j, stateStore: store, positioned: positioned}
 }
 
 // Defer implements operator.Deferrer.
 func (j *currentJoin) Defer(barrier uint64) { j.barrier, j.index = barrier, 0 }
+
+// positionOffset is where the suffix of a deferred row has its position, if the results need one.
+const positionOffset = 24
+
+// positionIn returns the position in the suffix of a deferred row, or 0 if that has none.
+func positionIn(suffix []byte) int64 {
+	if len(suffix) == positionOffset {
+		return 0
+	}
+	return int64(binary.BigEndian.Uint64(suffix[positionOffset:]))
+}
 
 // Batch implements Operator.
 func (j *currentJoin) Batch(in int, b *batch.Batch, out operator.Collector) error {
@@ -41,15 +53,21 @@ func (j *currentJoin) Batch(in int, b *batch.Batch, out operator.Collector) erro
 	stream := j.state[0]
 	stream.bind(b)
 	j.slots = j.keys.Slots(b.Hashes, b.Keys, b.Sel, j.slots)
-	var suffix [24]byte
-	binary.BigEndian.PutUint64(suffix[:], j.barrier) // serial numbers would not be in order across restarts
+	suffix := make([]byte, positionOffset+8)
+	if !j.positioned {
+		suffix = suffix[:positionOffset]
+	}
+	binary.BigEndian.PutUint64(suffix, j.barrier) // serial numbers would not be in order across restarts
 	for k, row := range operator.Selected(b, nil) {
 		binary.BigEndian.PutUint64(suffix[8:], j.index)
 		j.index++
 		if j.timed { // the state has a column for the time only if both inputs have one
 			binary.BigEndian.PutUint64(suffix[16:], uint64(b.Times[row]))
 		}
-		e, _ := stream.add(b, row, j.slots[k], suffix[:], 1)
+		if j.positioned {
+			binary.BigEndian.PutUint64(suffix[positionOffset:], uint64(b.Position(int(row))))
+		}
+		e, _ := stream.add(b, row, j.slots[k], suffix, 1)
 		stream.newRows, stream.newEntries = append(stream.newRows, row), append(stream.newEntries, e)
 	}
 	stream.writeValues()
@@ -115,6 +133,9 @@ func (j *currentJoin) takeDeferred(scan *deferredScan) *unmatchedRows {
 			}
 			rows.add(stream, c.Row(), j.keys.Hash(slot), j.keys.Key(slot))
 			rows.meta.Times[n] = int64(binary.BigEndian.Uint64(suffix[16:]))
+			if j.positioned {
+				rows.meta.Positions = append(rows.meta.Positions, positionIn(suffix))
+			}
 			stream.ordered.Delete(c.Row())
 		}
 		scan.left, scan.from = scan.left[1:], nil

@@ -47,7 +47,7 @@
 //	  changelog             key | fingerprint                   -> the same
 //	  sorted by a value     key | sort key | fingerprint        -> the same
 //	  sorted by intervals   key | level | low end | fingerprint -> the same
-//	  deferred lookups      key | barrier | index | event time  -> the same
+//	  deferred lookups      key | barrier | index | time | [position] -> the same
 //	NAME.latest (as-of)     key | [expiry time]                 -> :time, columns
 //
 // The tables with :count are of type objstate.Ordered, so a key may be larger than memory. Only the

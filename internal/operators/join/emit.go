@@ -165,6 +165,9 @@ func (j *join) rowsOf(pairs []pair) batch.Rows {
 	j.rows = rows
 	of := j.b.Rows
 	of.Times, of.Signs = nil, nil
+	if !j.spec.Current { // which row of a pair is the probe depends on timing
+		of.Positions = nil
+	}
 	out := of.Take(rows)
 	if j.timed {
 		out.Times = times

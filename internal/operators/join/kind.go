@@ -115,7 +115,7 @@ func (Kind) Open(n *operator.Node, lane operator.Lane) (operator.Operator, error
 	case err != nil:
 		return nil, err
 	case j.spec.Current:
-		return newCurrentJoin(j, lane.Store), nil
+		return newCurrentJoin(j, lane.Store, n.Positioned), nil
 	case j.build >= 0:
 		return twoPhaseJoin{j}, nil
 	case j.isDynamicFilter():
@@ -208,3 +208,7 @@ func (Kind) UsesEventTime(n *operator.Node) bool {
 	j, err := planJoin(n.Spec, n.In) // its condition may bound the times too
 	return err != nil || j.sides[0].expiry.ends() || j.sides[1].expiry.ends()
 }
+
+// Positions implements operator.Positional. Only a stream that looks up current rows determines the order
+// of the results alone.
+func (Kind) Positions(n *operator.Node) (uses, forwards bool) { return false, n.Spec.Join.Current }

@@ -78,8 +78,10 @@ type Node struct {
 	// KeyBy.
 	Key []arrow.Field
 	// Positioned is set if the input has batch.Rows.Positions, and this node or one downstream uses
-	// them. A source must then assign them.
+	// them. A source must then assign them. Of a join, it concerns only the first input.
 	Positioned bool
+	// NumbersRows asks a process function in time order for positions that count its output rows.
+	NumbersRows bool
 	// Groups is set for a view with plan.ViewSpec.SharesGroups.
 	Groups *SharedGroups
 	Hints

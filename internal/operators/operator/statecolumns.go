@@ -4,6 +4,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/objstate"
 	"github.com/sabot-stream/sabot/internal/base"
 )
 
@@ -15,6 +16,19 @@ var TimeColumn = arrow.Field{Name: ":time", Type: types.Int64}
 // PositionColumn holds the position of a stored row; see batch.Rows. Table descriptions omit it,
 // because state remains valid if it is added or removed. Rows without it count as the earliest.
 var PositionColumn = arrow.Field{Name: ":position", Type: types.Int64, Nullable: true}
+
+// PositionAt returns the value of a PositionColumn.
+func PositionAt(c *objstate.Column, slot uint32) int64 {
+	if !c.Valid[slot] {
+		return 0
+	}
+	return c.Ints[slot]
+}
+
+// SetPosition stores a value in a PositionColumn.
+func SetPosition(c *objstate.Column, slot uint32, position int64) {
+	c.Ints[slot], c.Valid[slot] = position, true
+}
 
 // CopiesColumn counts how often a stored row occurs.
 var CopiesColumn = arrow.Field{Name: ":copies", Type: types.Int64}

@@ -32,7 +32,8 @@
 //
 // # Invariants
 //
-//   - Rows are totally ordered (see rowstore.Order), so results do not depend on arrival order.
+//   - Rows are totally ordered (see rowstore.Order), so results do not depend on timing. The planner
+//     gives rows with equal event times their order of arrival, as a first column.
 //   - A result depends only on the rows, never on where the evaluation began. Otherwise a
 //     retraction would differ from its insert.
 //   - Within one flush, the retractions of a key precede its inserts. A spill may leave the inserts

@@ -221,6 +221,11 @@ func (e *evaluator) build(from, to int) {
 	for k := from; k < to; k++ {
 		e.out.AddMetadata(e.signs[k], int64(e.time(e.entries[k])), e.keys.Hash(e.slots[k]), e.keys.Key(e.slots[k]))
 	}
+	if e.isPositioned() {
+		for _, entry := range e.entries[from:to] {
+			e.out.AddPosition(operator.PositionAt(&cols[positionColumn], entry))
+		}
+	}
 	e.rows.AppendTo(b, 0, cols, e.entries[from:to])
 	for _, g := range e.aggregates {
 		g.build(b, e.failures)

@@ -206,7 +206,7 @@ func (Kind) Open(n *operator.Node, lane operator.Lane) (operator.Operator, error
 	if err != nil {
 		return nil, err
 	}
-	e, err := newEvaluator(newTable(w, lane.Store.Keys()), n, lane.Store)
+	e, err := newEvaluator(newTable(w, lane.Store.Keys(), n.Positioned), n, lane.Store)
 	if err != nil {
 		return nil, err
 	}
@@ -248,6 +248,12 @@ func (Kind) Features(n *operator.Node) operator.Features {
 		return 0
 	}
 	return operator.ConsumesDictionaries
+}
+
+// Positions implements operator.Positional. The operator breaks its own ties by columns, the first of
+// which may be a plan.ArrivalSpec.Position.
+func (Kind) Positions(n *operator.Node) (uses, forwards bool) {
+	return false, !n.Out.Changelog && !n.Spec.Over.ByArrival
 }
 
 // CanScan implements operator.Scannable.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/internal/operators/rowstore"
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/objstate"
@@ -91,20 +92,30 @@ func gallop(rows []uint32, reached func(entry uint32) bool) int {
 type table struct {
 	*window
 	keys      *objstate.Keys
-	cols      []objstate.Column // rowstore.SortedColumns, followed by the rows
+	own       []arrow.Field     // rowstore.SortedColumns, and the position if the output needs it
+	cols      []objstate.Column // own, followed by the rows
 	rows      *rowstore.Rows
 	order     *rowstore.Order
 	sortField int // the first sort column, or -1
 }
 
-func newTable(w *window, keys *objstate.Keys) *table {
-	order := rowstore.SortedOrder(w.in, w.By, false)
-	t := &table{window: w, keys: keys, rows: order.Rows, order: order, sortField: -1}
+// positionColumn is the index of operator.PositionColumn, if the table has it.
+const positionColumn = rowstore.SortedFields
+
+func newTable(w *window, keys *objstate.Keys, isPositioned bool) *table {
+	own, order := rowstore.SortedColumns(), rowstore.SortedOrder(w.in, w.By, false)
+	if isPositioned {
+		own = append(own, operator.PositionColumn)
+		order = rowstore.NewOrder(w.By, rowstore.NewPacked(w.in.Columns.Fields(), len(own)), order.Time, false)
+	}
+	t := &table{window: w, keys: keys, own: own, rows: order.Rows, order: order, sortField: -1}
 	if len(w.By) > 0 {
 		t.sortField = w.in.Columns.FieldIndices(w.By[0].Column)[0]
 	}
 	return t
 }
+
+func (t *table) isPositioned() bool { return len(t.own) > positionColumn }
 
 func (t *table) ref(entry uint32) rowstore.Ref { return rowstore.Ref{Cols: t.cols, At: entry} }
 

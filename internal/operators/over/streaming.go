@@ -45,7 +45,7 @@ type streaming struct {
 func newStreaming(e *evaluator, name string, lane operator.Lane) *streaming {
 	s := &streaming{
 		evaluator: e,
-		stored:    e.keys.Ordered(e.rows.Spec(name, rowstore.SortedColumns()...)),
+		stored:    e.keys.Ordered(e.rows.Spec(name, e.own...)),
 		timers:    e.keys.Timers(name+"."+operator.EventTimers, false),
 		watermark: lane.Store.Watermark(),
 		closed:    lane.ClosedAt(),
@@ -113,6 +113,9 @@ func (s *streaming) insert(b *batch.Batch, rows []int32) {
 		s.suffix = binary.BigEndian.AppendUint64(s.suffixAt(place), s.stored.NextSerial())
 		entry, _ := s.stored.Add(slot, s.suffix, 1)
 		s.cols[rowstore.SortedTime].Ints[entry] = int64(at)
+		if s.isPositioned() {
+			operator.SetPosition(&s.cols[positionColumn], entry, b.Position(int(rows[k])))
+		}
 		*received++
 		s.added = append(s.added, entry)
 		s.latest = max(s.latest, at)

@@ -365,7 +365,7 @@ func (x *batched) emit(out operator.Collector) error {
 		b.Times = slices.Clone(w.Emitted)
 	}
 	w.Emitted = w.Emitted[:0]
-	return out.Emit(b)
+	return x.p.emit(b, out)
 }
 
 // store writes the states and timers of the batch.

@@ -156,7 +156,7 @@ func (Kind) Open(n *operator.Node, lane operator.Lane) (operator.Operator, error
 	}
 	if n.Spec.Process.InTimeOrder {
 		var fields []arrow.Field
-		cfg.Positioned = n.Positioned
+		cfg.Positioned, cfg.NumbersRows = n.Positioned, n.NumbersRows
 		for _, c := range n.Spec.Process.Waiting {
 			fields = append(fields, cfg.In.Field(cfg.In.FieldIndices(c.Name)[0]))
 		}

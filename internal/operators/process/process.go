@@ -30,6 +30,8 @@ type Config struct {
 	// Positioned is set if the rows have batch.Rows.Positions, which break ties in event time. Rows
 	// with equal positions, or without any, keep the order in which they have arrived.
 	Positioned bool
+	// NumbersRows is described at operator.Node.
+	NumbersRows bool
 }
 
 // process runs a process function. Value handles are columns of the keys' table, Map handles are
@@ -71,6 +73,9 @@ type process struct {
 	decoder *rowkey.Decoder
 
 	emitted emittedRows
+	// numbered counts the output rows for Config.NumbersRows. It may restart at 0, because one watermark
+	// yields all rows of a time.
+	numbered int64
 }
 
 // undoer is a handle that can roll back the changes of the current call.
@@ -280,6 +285,18 @@ func (p *process) flush(out operator.Collector) error {
 	}
 	b := batch.New(p.cfg.Out, p.handler.Flush(), n, nil)
 	b.Rows = p.emitted.take(p.keys)
+	return p.emit(b, out)
+}
+
+// emit emits a batch of output rows.
+func (p *process) emit(b *batch.Batch, out operator.Collector) error {
+	if p.cfg.NumbersRows {
+		b.Positions = make([]int64, b.N)
+		for i := range b.Positions {
+			b.Positions[i] = p.numbered
+			p.numbered++
+		}
+	}
 	return out.Emit(b)
 }
 

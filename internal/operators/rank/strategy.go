@@ -49,7 +49,7 @@ const periodWidth = base.Time(60_000_000)
 func SortedOrder(s *plan.TopSpec, in operator.RowType) *rowstore.Order {
 	order := rowstore.SortedOrder(in, s.By, s.Latest)
 	order.Expires = strategyOf(s, in) == windowStrategy
-	order.HashesTies = !order.Expires && !in.Changelog && !s.Ties
+	order.HashesTies = !order.Expires && !in.Changelog && !s.Ties && !in.Columns.HasField(plan.ArrivalColumn)
 	return order
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/arrow/text"
 	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/objstate"
 )
@@ -197,15 +198,15 @@ func (o *Order) PositionOf(r Ref) int64 {
 	switch {
 	case r.Cols == nil:
 		return o.bound.Position(int(r.At))
-	case o.Position < 0 || !r.Cols[o.Position].Valid[r.At]:
+	case o.Position < 0:
 		return 0
 	}
-	return r.Cols[o.Position].Ints[r.At]
+	return operator.PositionAt(&r.Cols[o.Position], r.At)
 }
 
 // PutPosition stores the position of a row of the bound batch in a slot, if the order uses it.
 func (o *Order) PutPosition(cols []objstate.Column, row int32, slot uint32) {
 	if o.Position >= 0 {
-		cols[o.Position].Ints[slot], cols[o.Position].Valid[slot] = o.bound.Position(int(row)), true
+		operator.SetPosition(&cols[o.Position], slot, o.bound.Position(int(row)))
 	}
 }

@@ -174,3 +174,8 @@ func (Kind) Features(n *operator.Node) operator.Features {
 
 // UsesEventTime implements operator.TimeDependent.
 func (Kind) UsesEventTime(*operator.Node) bool { return true }
+
+// Positions implements operator.Positional.
+func (Kind) Positions(n *operator.Node) (uses, forwards bool) {
+	return aggfunc.UsesPositions(n.Spec.Window.Aggs, n.In[0]), false
+}

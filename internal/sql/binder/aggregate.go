@@ -183,6 +183,7 @@ func (k *block) byEventTime(c call) call {
 		k.fail(c.at, sqlstate.UndefinedFunction, "%s needs one table with a WATERMARK: otherwise use arg_min or arg_max",
 			c.agg.Func)
 	}
+	c.agg.IsByEventTime = true
 	if c.agg.Func == plan.FirstAgg {
 		return c.with(plan.ArgMinAgg, c.args[0], plan.Col(times[0]))
 	}

@@ -26,7 +26,7 @@ func (l *lowering) stamp(in Stream, n *algebra.Node) Stream {
 // withArrival adds a column that continues an order by arrival, if that order ends with a time.
 // Operators break their ties by that column first. It returns "" if it adds none.
 //
-// Ties in event time are left to the values once a shuffle has mixed the splits, so that the result
+// Ties in event time are left to the values if the rows have lost their positions, so that the result
 // does not depend on timing. Rows that can change have no position.
 func (l *lowering) withArrival(in Stream, order []plan.Order) (_ Stream, position string) {
 	if len(order) == 0 || in.err != nil || in.rowType().Changelog {

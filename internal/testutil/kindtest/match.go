@@ -1,6 +1,7 @@
 package kindtest
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -85,4 +86,11 @@ var appendOnlyMatchSample = withResults(Sample{
 // AddMatch adds the operator of MATCH_RECOGNIZE, for which package sabot has no method.
 func AddMatch(rows *sabot.Keyed, name string, spec plan.MatchSpec) *sabot.Stream {
 	return (*sabot.Stream)((*outline.Stream)(rows.Stream()).Then(plan.Named{Name: name, Spec: spec}))
+}
+
+// inTotalOrder breaks ties by value, because these samples add no column for the order of arrival.
+func inTotalOrder(rows []Row) []Row {
+	return slices.SortedFunc(slices.Values(rows), func(a, b Row) int {
+		return cmp.Or(a.At.Compare(b.At), cmp.Compare(a.Value, b.Value), cmp.Compare(a.Note, b.Note))
+	})
 }

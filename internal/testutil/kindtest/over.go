@@ -1,8 +1,6 @@
 package kindtest
 
 import (
-	"cmp"
-	"slices"
 	"time"
 
 	"github.com/sabot-stream/sabot"
@@ -35,7 +33,6 @@ var overSample = withResults(Sample{
 		return sum
 	},
 }, func(rows []Row) (out []recent) {
-	rows = inTotalOrder(rows)
 	for i, r := range rows {
 		x := recent{r.Key, r.At, r.Value, r.Note, 0}
 		for _, b := range rows[max(0, i-rowsBefore) : i+1] {
@@ -45,12 +42,6 @@ var overSample = withResults(Sample{
 	}
 	return out
 }, nil)
-
-func inTotalOrder(rows []Row) []Row {
-	return slices.SortedFunc(slices.Values(rows), func(a, b Row) int {
-		return cmp.Or(a.At.Compare(b.At), cmp.Compare(a.Value, b.Value), cmp.Compare(a.Note, b.Note))
-	})
-}
 
 // neighbors is a row with the results of window functions.
 type neighbors struct {
@@ -73,7 +64,6 @@ var appendOnlyOverSample = withResults(Sample{
 	Column: "received",
 	Stored: func(rows []Row, _ time.Time) int64 { return int64(len(rows)) },
 }, func(rows []Row) (out []neighbors) {
-	rows = inTotalOrder(rows)
 	var previous, total int64
 	for i, r := range rows {
 		total += r.Value

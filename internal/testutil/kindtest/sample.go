@@ -79,7 +79,7 @@ func withResults[T any](s Sample, want func(rows []Row) []T, final func(publishe
 	return s
 }
 
-// ByKey returns the rows of each key in order of time.
+// ByKey returns the rows of each key in order of time, and then in their given order.
 func ByKey(rows []Row) map[string][]Row {
 	out := map[string][]Row{}
 	for _, r := range rows {

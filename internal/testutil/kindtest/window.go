@@ -39,20 +39,14 @@ func priced(rows *sabot.Stream) *sabot.Keyed {
 	return rows.Select(sabot.Col("key"), sabot.Col("value"), sabot.Col("note"), price.As("price")).KeyBy("key")
 }
 
-// resultOf returns the result for the rows of a window, without its bounds.
+// resultOf returns the result for the sorted rows of a window, without its bounds.
 func resultOf(rows []Row) result {
 	r := result{Key: rows[0].Key, Least: rows[0].Value}
-	dearest, first, last := int64(0), rows[0], rows[0]
+	dearest, first, last := int64(0), rows[0], rows[len(rows)-1]
 	for _, x := range rows {
 		r.N++
 		r.Sum += x.Value
 		r.Least, r.Greatest, dearest = min(r.Least, x.Value), max(r.Greatest, x.Note), max(dearest, x.Value)
-		if x.At.Before(first.At) || (x.At.Equal(first.At) && x.Value < first.Value) {
-			first = x
-		}
-		if x.At.After(last.At) || (x.At.Equal(last.At) && x.Note > last.Note) {
-			last = x
-		}
 	}
 	r.Mean, r.First, r.Last = float64(r.Sum)/float64(r.N), first.Value, last.Note
 	r.Paid, r.Dearest = fmt.Sprintf("%d.00", r.Sum), fmt.Sprintf("%d.00", dearest)

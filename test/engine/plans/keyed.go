@@ -69,7 +69,7 @@ func (b *builder) aggregates(x relation, over string) (aggs []sabot.Agg, cols []
 			a, s = sabot.Min(c.name), "min("+c.name+")"
 		case n == 3:
 			a, s = sabot.Max(c.name), "max("+c.name+")"
-		case n == 4 && x.clock():
+		case n == 4 && x.clock() && x.apart: // the oracle does not know the order of arrival
 			a, s, filter = sabot.Last(c.name), fmt.Sprintf("arg_max(%s, (t_, %[1]s))", c.name), c.name+" is not null"
 		case n == 5:
 			by := pick(b, x.of(exact...)).name
