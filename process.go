@@ -170,7 +170,8 @@ func (p *Proc[K, In, Out]) Timer(name string, domain TimeDomain, fire func(time.
 const maxTimers = 256
 
 // Set makes the timer fire once the clock has passed at. Setting the same time again has no
-// effect. A time in the past fires right after the current call.
+// effect. A time in the past fires right after the current call. The rows that it emits then get the
+// event time that the function has reached, so that they are not late.
 func (t *Timer) Set(at time.Time) { t.cell.Set(base.TimeOf(at)) }
 
 // Cancel removes the current key's timer for the time at, if it is set.

@@ -4,8 +4,8 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/types"
-	"github.com/sabot-stream/sabot/objstate"
 	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/objstate"
 )
 
 // These state columns precede the columns of a stored row.

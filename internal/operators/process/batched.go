@@ -276,9 +276,12 @@ func (x *batched) load() {
 	for _, slot := range x.slots {
 		k := udf.KeyState{Used: base.NoTime, Timer: x.timerOf(slot)}
 		if x.state.has(slot) {
-			k.State, k.Used = (*x.state.values)[slot], base.Time(x.state.used(slot))
+			k.State = (*x.state.values)[slot]
 		} else {
 			x.entries.clear(slot) // a sweep or a compaction has dropped the expired state that they belong to
+		}
+		if k.State != "" && w.TTL > 0 {
+			k.Used = base.Time(x.state.used(slot))
 		}
 		w.States = append(w.States, k)
 	}

@@ -65,10 +65,15 @@ func (h host) KeyNumber() (number uint32, same bool) {
 // KeyLength implements udf.Host.
 func (h host) KeyLength() int { return len(h.p.keys.Key(h.p.slot)) }
 
-// Emitted implements udf.Host.
+// Emitted implements udf.Host. The rows of a timer that was set in the past get the time at which it
+// fires, because they would otherwise be late.
 func (h host) Emitted(text int) {
+	at := h.p.now
+	if h.p.row < 0 {
+		at = max(at, h.p.reached)
+	}
 	h.p.emitted.bytes = text
-	h.p.emitted.add(int64(h.p.now), h.p.slot)
+	h.p.emitted.add(int64(at), h.p.slot)
 }
 
 // Now implements udf.Host.

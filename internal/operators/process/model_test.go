@@ -19,9 +19,12 @@ type processModel struct {
 	swept base.Time
 	last  base.Time // latest event time of the rows since the start
 	wall  base.Time
-	keys  map[any]*modelKey
-	out   optest.Answer
-	died  []string // timers whose handler failed
+	// reached is the latest watermark or event-time timer, and floor the least time of the current call's rows.
+	reached, floor base.Time
+
+	keys map[any]*modelKey
+	out  optest.Answer
+	died []string // timers whose handler failed
 }
 
 type modelKey struct {
@@ -43,7 +46,8 @@ type modelTimer struct {
 }
 
 func newProcessModel(unit int64) *processModel {
-	return &processModel{unit: unit, wm: base.NoTime, swept: base.NoTime, last: base.NoTime, keys: map[any]*modelKey{}}
+	return &processModel{unit: unit, wm: base.NoTime, swept: base.NoTime, last: base.NoTime, keys: map[any]*modelKey{},
+		reached: base.NoTime, floor: base.NoTime}
 }
 
 func (k *modelKey) clone() *modelKey {
@@ -133,7 +137,7 @@ func (m *processModel) call(key any, now, age base.Time, f func(h *handles) erro
 		accumulators: map[string]accumulatorOps{},
 		timers:       map[string]timerOps{}, now: func() base.Time { return now }, wm: func() base.Time { return m.wm },
 		emit: func(text string) {
-			emitted = append(emitted, optest.Row{Time: int64(now), Vals: []any{keyText(key), text}})
+			emitted = append(emitted, optest.Row{Time: int64(max(now, m.floor)), Vals: []any{keyText(key), text}})
 		}}
 	for _, name := range valueNames {
 		h.values[name] = m.value(k, name, m.clock(name, age))
@@ -283,7 +287,8 @@ func (m *processModel) batchByKey(rows []optest.Row) {
 // fire fires the timers of one clock, given by the first letter of their names, that are set for a
 // time before w. At base.EndOfTime it fires all.
 func (m *processModel) fire(clock byte, w base.Time) {
-	for {
+	defer func() { m.floor = base.NoTime }()
+	for isFinal := false; ; {
 		var due []modelTimer
 		var keys []any
 		for key, k := range m.keys {
@@ -307,6 +312,10 @@ func (m *processModel) fire(clock byte, w base.Time) {
 		delete(k.timers, t)
 		m.keep(key, k)
 		age := base.Time(t.at)
+		if isFinal = isFinal || age == base.EndOfTime; clock == 'e' && !isFinal {
+			m.reached = max(m.reached, age)
+		}
+		m.floor = m.reached
 		if clock == 't' {
 			if age = m.wm; age == base.NoTime {
 				age = m.last
@@ -338,7 +347,7 @@ func (m *processModel) watermark(w base.Time) (dropped int) {
 	m.sweep(false)
 	m.sweep(true)
 	if w != base.EndOfTime {
-		m.swept = w
+		m.swept, m.reached = w, w
 	}
 	return dropped
 }

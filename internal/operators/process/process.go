@@ -49,6 +49,7 @@ type process struct {
 	fire        []func(time.Time) error // by timer id
 	watermark   base.Time
 	expiryTime  base.Time // the previous watermark, a lower bound for ttlTime
+	reached     base.Time // the latest finite watermark or event-time timer; no timer emits earlier rows
 	latest      base.Time // latest event time of the rows since the start, if some state has a TTL
 	ticking     bool      // processing-time timers are firing
 	hasOverdue  bool      // a call has set an event-time timer that is already due
@@ -122,9 +123,13 @@ func newProcess(cfg Config, store *objstate.Store, open func(*process) error) (o
 		keys:       store.Keys(),
 		watermark:  store.Watermark(),
 		expiryTime: store.Watermark(),
+		reached:    base.NoTime,
 		latest:     base.NoTime,
 		slot:       objstate.NoSlot,
 		perKey:     newRowsByKey(),
+	}
+	if p.watermark != base.EndOfTime {
+		p.reached = p.watermark
 	}
 	var err error
 	if p.decoder, err = rowkey.NewDecoder(cfg.KeyFields); err != nil {
@@ -331,7 +336,7 @@ func (p *process) Watermark(w base.Time, out operator.Collector) error {
 		}
 	}
 	if w != base.EndOfTime {
-		p.expiryTime = w
+		p.expiryTime, p.reached = w, w
 	}
 	for _, t := range p.ttls {
 		t.sweep(operator.SweepSlots)

@@ -31,6 +31,7 @@ func (p *process) fireAll(s *objstate.Timers, w base.Time, evict bool, out opera
 	if p.batched != nil {
 		return p.batched.fire(w, out)
 	}
+	isFinal := false // a timer for the end of time has fired; such timers have no order between keys
 	for n := 1; ; n++ {
 		// One watermark can fire timers for more keys than fit in memory.
 		if evict && n%operator.EvictEvery == 0 && !p.keys.Complete() {
@@ -57,7 +58,9 @@ func (p *process) fireAll(s *objstate.Timers, w base.Time, evict bool, out opera
 				p.ttlTime = p.latest
 			}
 		case t.At == base.EndOfTime:
-			p.ttlTime = p.lastTime()
+			p.ttlTime, isFinal = p.lastTime(), true
+		case !isFinal:
+			p.reached = max(p.reached, t.At)
 		}
 		if err := p.fire[t.ID](t.At.UTC()); err != nil {
 			p.rollback()
@@ -86,7 +89,7 @@ func (p *process) lastTime() base.Time { return max(p.expiryTime, p.latest) }
 func (p *process) advanceTo(t base.Time, out operator.Collector) error {
 	p.watermark = t
 	err := p.fireBefore(t, out)
-	p.now = t
+	p.now, p.reached = t, t
 	return err
 }
 

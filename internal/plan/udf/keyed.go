@@ -17,7 +17,8 @@ type BatchHandler interface {
 	Code
 	// Advance makes some of the calls that are left in a batch, and records their effects there. Each key gets
 	// its rows in order. Its timer fires at the end if it is before KeyedBatch.Until, and also before a row with a
-	// later time in KeyedBatch.Times. A call that fails has no effect, except that its row or timer is gone.
+	// later time in KeyedBatch.Times. With those times, a timer that is set in the past fires at once, and its results
+	// get the time of the latest row. A call that fails has no effect, except that its row or timer is gone.
 	// Advance repeats the calls that ask for that, as Caller.Call does.
 	Advance(context.Context, *KeyedBatch) error
 }
@@ -70,7 +71,7 @@ type KeyedBatch struct {
 type KeyState struct {
 	Rows  []int32   // that are left
 	State string    // a JSON object; empty if it has no members, and the key has no Entries
-	Used  base.Time // of the latest call that has succeeded
+	Used  base.Time // of the latest call that has succeeded; earlier batches count only with a TTL
 	Timer base.Time // base.NoTime: none
 }
 

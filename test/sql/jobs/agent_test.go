@@ -9,10 +9,13 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/internal/sql/session"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/objstore/mem"
+	"github.com/sabot-stream/sabot/sqljob"
 	"github.com/sabot-stream/sabot/view"
 )
 
@@ -200,5 +203,51 @@ def attempt(i):
 				t.Errorf("f%s with a concurrency of %d gives %q, want %q", c.signature, concurrency, got, c.want)
 			}
 		}
+	}
+}
+
+// The watermark has closed the window of the timer's own time by then.
+func TestRowsOfATimerInThePastAreNotLate(t *testing.T) {
+	tier.Integration(t)
+	const counted = outTable + `insert into out select window_start::timestamp as at, sum(v) as v
+		from tumble(reminded, interval '1 hour') group by window_start;`
+	type reminder struct{ V int32 }
+	inGo := func() *sabot.Job {
+		job := sabot.NewJob("shop")
+		script := sqljob.New(job)
+		script.Exec("in.sql", timedRows+outTable)
+		remind := func(p *sabot.Proc[int32, reminder, reminder]) {
+			timer := p.Timer("timer", sabot.ByEventTime, func(at time.Time) error {
+				p.Emit(reminder{int32(at.Hour())})
+				return nil
+			})
+			p.OnRow(func(reminder) error { timer.Set(p.Now().Add(-2 * time.Hour)); return nil })
+		}
+		reminded := sabot.Process(script.Query("rows", "select * from t").KeyBy("k"), "remind", remind, sabot.InTimeOrder())
+		script.Table("counted", reminded.Window(sabot.Tumbling(time.Hour)).Aggregate("hours", sabot.Sum("v").As("v")).Stream)
+		script.Exec("out.sql", "insert into out select window_start::timestamp as at, v from counted")
+		return job
+	}
+	const inPython = timedRows + `create function f(table) returns table (at timestamp, v int) language python as $$
+		from datetime import timedelta
+		if row is None:
+			yield {"at": key.now, "v": key.now.hour}
+		else:
+			key.timer = key.now - timedelta(hours=2)
+		$$; create view reminded as select * from f(table t partition by k order by at);` + counted
+	for name, job := range map[string]func() *sabot.Job{"Go": inGo, "Python": nil} {
+		t.Run(name, func(t *testing.T) {
+			t.Chdir(t.TempDir())
+			s := &checkedStart{T: t, bucket: mem.New(), job: job}
+			for i, times := range [][]string{{"10:00", "10:00"}, {"11:30"}, {"12:10"}, {"20:00"}} {
+				text := "k,at,v\n"
+				for _, at := range times {
+					text += "1,2001-01-01 " + at + ",0\n"
+				}
+				write(t, fmt.Sprintf("t%d.csv", i), text)
+				s.run(inPython, 2, 1, 0)
+			}
+			expectOut(t, "concat(at::time, '=', v)", "10:00:00=16 11:00:00=9 12:00:00=10")
+		})
 	}
 }

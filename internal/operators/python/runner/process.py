@@ -106,6 +106,12 @@ class Runner:
             raise TypeError(f"a row must be a dict with the columns {', '.join(self.names)}, not {row!r:.60}")
         return [encode(v) for encode, v in zip(self.encoders, values)]
 
+    def omit_time(self, results):
+        """Leaves the event time of some encoded rows to the job."""
+        if self.time:
+            for values in results:
+                values[self.names.index(self.time)] = None
+
     def collect(self, rows):
         """Encodes the rows that a call yields or returns."""
         if rows is None:
@@ -178,7 +184,9 @@ class Batch:
             while True:
                 if row < end:  # only the job may fire a timer of the clock, because it knows whether input is waiting
                     is_timer = timer is not None and self.is_ordered and timer < times[row]
-                elif timer is not None and timer < self.until and not (self.ended and has_fired):
+                elif timer is None or (self.ended and has_fired):
+                    break
+                elif timer < self.until or (self.is_ordered and used is not None and timer < used):
                     is_timer = True
                 else:
                     break
@@ -206,6 +214,9 @@ class Batch:
                         state.replace(key.state)
                     state.commit()
                     timer, used = key._timer, now if used is None or now > used else used
+                    if is_timer and now < used:  # the timer was set in the past, where its rows would be late
+                        now = used
+                        runner.omit_time(results)
                     for values in results:
                         output.append((index, now, values))
                 except (Exception, SystemExit) as e:
