@@ -88,6 +88,7 @@ func (f *fleet) run(ctx context.Context, p *pacer) error {
 				return err
 			}
 		}
+		failures := countSinkFailures(f.driver.Manifest())
 		caughtUp, err := f.checkpoint(ctx, l)
 		if err != nil {
 			if abandoned++; abandoned == maxAbandoned || ctx.Err() != nil || base.KindOf(err) == base.Invalid {
@@ -105,10 +106,24 @@ func (f *fleet) run(ctx context.Context, p *pacer) error {
 		if st.Congested() {
 			return nil // further tasks could not read, and one function can wait for the sink as well
 		}
+		if countSinkFailures(st.Manifest) > failures { // each group waits for a broken sink only once
+			p.resetTotals()
+		}
 		if more, err := p.committed(backlogOf(st), time.Since(began)); !more {
 			return err
 		}
 	}
+}
+
+// countSinkFailures returns the number of outputs with an error. A failed sink has one for each group that
+// has tried it.
+func countSinkFailures(manifest *pb.Manifest) (n int) {
+	for _, o := range manifest.GetOutputs() {
+		if o.Failure != nil {
+			n++
+		}
+	}
+	return n
 }
 
 // replace closes and recreates all slots, which makes the coordinator abandon any open checkpoint

@@ -188,6 +188,9 @@ func (p *pacer) abandoned(exhausted bool) {
 	}
 }
 
+// resetTotals excludes the checkpoints so far, and the next one to be recorded, from the rate of the tasks.
+func (p *pacer) resetTotals() { p.rounds, p.rows, p.took = 0, 0, 0 }
+
 // committed records a checkpoint and the backlog after it. It reports whether tasks should
 // continue.
 func (p *pacer) committed(b Backlog, took time.Duration) (more bool, err error) {

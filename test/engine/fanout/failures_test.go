@@ -36,7 +36,7 @@ func (c *counter) sink() connectors.Sink {
 	})}
 }
 
-// Only the first wave of tasks spends its patience on the sink.
+// Each group spends its patience on the sink once, and that wait does not count against the tasks.
 func TestASinkFailsAloneInTasks(t *testing.T) {
 	tier.Integration(t)
 	synctest.Test(t, func(t *testing.T) {
@@ -57,8 +57,8 @@ func TestASinkFailsAloneInTasks(t *testing.T) {
 			}
 			return reply, err
 		})
-		if res.Tasks < 12 || waits.Load() > int64(r.options.MaxWorkers) {
-			t.Errorf("%d of %d tasks waited for the sink", waits.Load(), res.Tasks)
+		if res.Tasks < 12 || res.TaskError != nil || waits.Load() > int64(r.options.MaxWorkers) {
+			t.Errorf("%d of %d tasks waited for the sink, with the error %v", waits.Load(), res.Tasks, res.TaskError)
 		}
 		if !strings.Contains(res.FailedResults["broken"], "no, thanks") || other.rows.Load() != 64_000 {
 			t.Errorf("the other sink has %d rows, and the failed results are %v", other.rows.Load(), res.FailedResults)
