@@ -8,7 +8,7 @@ from collections.abc import Mapping
 
 from .coroutines import items_of, result_of
 from .messages import dump_row
-from .usercode import describe, load_handler
+from .usercode import causes_of, describe, load_handler
 from .values import row_decoder
 
 MAX_POSITION = 64 << 10  # bytes
@@ -105,12 +105,12 @@ class Runner:
             if self.instance is None:
                 self.instance = self.handler(**self.args)
             return getattr(self, request["call"])(request) or {}
-        except (Exception, SystemExit) as e:
+        except BaseException as e:
             message, frame = describe(e), self.frame_of_read()
             if isinstance(e, ContractError) and frame and request["call"] == "read":  # show the yield
                 message += "\n" + "".join(traceback.format_stack(frame, 1)).rstrip()
             self.instance = self.generator = self.steps = None  # their connections may be broken
-            return {"error": message, "transient": isinstance(e, OSError)}
+            return {"error": message, "transient": any(isinstance(cause, OSError) for cause in causes_of(e))}
 
     def frame_of_read(self):
         return getattr(self.generator, "gi_frame", None) or getattr(self.generator, "ag_frame", None)

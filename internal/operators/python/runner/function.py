@@ -110,7 +110,7 @@ class Runner:
                 if is_awaitable(type(value)):
                     value = result_of(value)
                 results.append(None if value is None else encode(value))
-            except (Exception, SystemExit) as e:
+            except BaseException as e:
                 results.append({"error": describe(e), "retry": is_retry(e)})
                 if is_retry(e):  # the next calls would probably fail too
                     break
@@ -133,7 +133,7 @@ class Runner:
                 try:
                     value = await resolved(self.code(*row))
                     results[at] = None if value is None else self.encode(value)
-                except (Exception, SystemExit) as e:
+                except BaseException as e:
                     results[at] = {"error": describe(e), "retry": is_retry(e)}
                     is_failing = is_failing or is_retry(e)
 

@@ -55,7 +55,7 @@ def serve(requests):
             try:
                 module = importlib.import_module("." + request["kind"], __package__)
                 runners[request["id"]], response = module.Runner(request), {}
-            except (Exception, SystemExit) as e:
+            except BaseException as e:
                 response = {"error": describe(e)}
         else:
             response = runners[request["id"]].call(request)

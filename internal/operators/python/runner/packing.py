@@ -6,7 +6,7 @@ code when it is read, does not depend on the user's classes, and can be shown by
 
 import json
 import math
-from collections import deque
+from collections import Counter, OrderedDict, defaultdict, deque
 from collections.abc import Mapping
 from datetime import date, datetime, time, timedelta, timezone
 from decimal import Decimal
@@ -46,6 +46,24 @@ def pack_set(values):
     return sorted(pack_all(values), key=dump)  # so that equal sets have one name
 
 
+def pack_items(mapping):
+    return [pack_all(pair) for pair in mapping.items()]
+
+
+def unpack_items(pairs):
+    return dict(map(unpack_all, pairs))
+
+
+FACTORIES = {kind.__name__: kind for kind in (int, float, Decimal, str, list, set, dict, deque, Counter)}
+
+
+def pack_defaultdict(v):
+    factory = v.default_factory
+    if factory not in FACTORIES.values():
+        raise TypeError(f"a state can hold a defaultdict only of {', '.join(FACTORIES)}: use a dict with setdefault")
+    return [factory.__name__, pack_items(v)]
+
+
 # The types, the tag and the two conversions. A subclass precedes its base.
 TAGGED = [
     (datetime, "$datetime", pack_datetime, unpack_datetime),
@@ -61,7 +79,10 @@ TAGGED = [
     (set, "$set", pack_set, lambda v: set(unpack_all(v))),
     (frozenset, "$frozenset", pack_set, lambda v: frozenset(unpack_all(v))),
     (deque, "$deque", lambda v: [pack_all(v), v.maxlen], lambda v: deque(unpack_all(v[0]), v[1])),
-    (Mapping, "$dict", lambda v: [pack_all(pair) for pair in v.items()], lambda v: dict(map(unpack_all, v))),
+    (Counter, "$counter", pack_items, lambda v: Counter(unpack_items(v))),
+    (OrderedDict, "$ordereddict", pack_items, lambda v: OrderedDict(unpack_items(v))),
+    (defaultdict, "$defaultdict", pack_defaultdict, lambda v: defaultdict(FACTORIES[v[0]], unpack_items(v[1]))),
+    (Mapping, "$dict", pack_items, unpack_items),
 ]
 UNPACKERS = {tag: convert for _, tag, _, convert in TAGGED}
 
@@ -84,7 +105,8 @@ def pack(v):
         return int(v)
     if kind is CoroutineType:
         raise unawaited(v)
-    raise TypeError(f"a state cannot hold a value of type {kind.__name__}: store its fields in a dict")
+    raise TypeError(f"a state cannot hold a value of type {kind.__name__}: convert it to plain values, such as an int, "
+                    "a list or a dict of its fields")
 
 
 def unpack(v):

@@ -13,7 +13,7 @@ from .function import compile_body
 from .state import List, Map, State
 from .store import Store
 from .usercode import SLICE_SECONDS, describe, is_retry, load_handler
-from .values import EPOCH, NAIVE_EPOCH, encoder, nullable, row_class, row_decoder
+from .values import EPOCH, NAIVE_EPOCH, BaseRow, encoder, nullable, row_class, row_decoder
 
 MICROSECOND = timedelta(microseconds=1)
 MAX_RESPONSE_ROWS = 8192
@@ -91,6 +91,8 @@ class Runner:
         self.ttl, self.concurrency, self.time = definition["ttl"], definition["concurrency"], definition["time"]
 
     def encode(self, row):
+        if isinstance(row, BaseRow):  # whose methods must not pass for missing columns
+            row = dict(zip(row._fields, row))
         if isinstance(row, (dict, Mapping)):  # the test for dict is faster
             missing = [name for name in self.names if name not in row and name != self.time]
             if missing:
@@ -219,7 +221,7 @@ class Batch:
                         runner.omit_time(results)
                     for values in results:
                         output.append((index, now, values))
-                except (Exception, SystemExit) as e:
+                except BaseException as e:
                     state.roll_back()
                     if is_retry(e):
                         self.retry, self.is_full = describe(e), True

@@ -218,6 +218,13 @@ class List(Collection, Sequence):
             raise TypeError("a list of a key changes one element at a time, so it cannot assign to a slice")
         self._touched[self._name_at(index)] = value
 
+    def __delitem__(self, index):
+        raise TypeError("a list of a key shrinks only at its ends: use pop, popleft or clear")
+
+    def __iadd__(self, values):
+        self.extend(values)
+        return self
+
     def __eq__(self, other):
         return self[:] == (other[:] if isinstance(other, List) else other)
 
@@ -232,7 +239,11 @@ class List(Collection, Sequence):
         for value in list(values):  # which may be this list
             self.append(value)
 
-    def pop(self):
+    def pop(self, index=-1):
+        if index == 0:
+            return self.popleft()
+        if index not in (-1, len(self) - 1):
+            del self[index]  # which explains the limit
         value, self[-1] = self[-1], ABSENT
         self._end -= 1
         return value

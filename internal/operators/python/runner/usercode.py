@@ -1,5 +1,9 @@
-"""Loads the user's code, and describes its errors."""
+"""Loads the user's code, and describes its errors.
 
+The runners catch BaseException around that code, because sys.exit and a canceled task must fail only their own call.
+"""
+
+import builtins
 import importlib
 import importlib.machinery
 import importlib.util
@@ -9,6 +13,7 @@ import traceback
 
 SLICE_SECONDS = 1  # after this time, the rows so far are answered
 ASYNCIO = os.path.join(os.path.dirname(os.__file__), "asyncio", "")
+GROUP = getattr(builtins, "BaseExceptionGroup", ())  # since Python 3.11
 
 
 class plpy:
@@ -35,9 +40,15 @@ def provide_retry():
         sys.modules["sabot_stream"] = module
 
 
+def causes_of(error):
+    """Returns the exceptions in a group, such as the one that asyncio.TaskGroup raises, or else the error itself."""
+    return [cause for e in error.exceptions for cause in causes_of(e)] if isinstance(error, GROUP) else [error]
+
+
 def is_retry(error):
     """Reports whether the user's code asks for its call to be repeated."""
-    return isinstance(error, getattr(sys.modules.get("sabot_stream"), "Retry", ()))
+    retry = getattr(sys.modules.get("sabot_stream"), "Retry", ())
+    return any(isinstance(cause, retry) for cause in causes_of(error))
 
 
 def load_handler(handler):
@@ -79,6 +90,7 @@ def import_from(folder, package):
 
 def describe(error):
     """Returns the message of an exception, and then the frames of the user's code."""
+    error = causes_of(error)[0]
     machinery = ("<sabot", "<frozen", os.path.dirname(importlib.__file__), ASYNCIO)
     frames = [f for f in traceback.extract_tb(error.__traceback__) if not f.filename.startswith(machinery)]
     if isinstance(error, SyntaxError):

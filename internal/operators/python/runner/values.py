@@ -61,7 +61,10 @@ def row_decoder(shape):
 
 
 class BaseRow(tuple):
-    """A tuple with an attribute and an item for each name in _fields, which need not be an identifier."""
+    """A tuple with an attribute and an item for each name in _fields, which need not be an identifier.
+
+    Iterating yields its values, but `in`, get, keys and items treat it as a dict. A column hides a method of its name.
+    """
 
     __slots__ = ()
 
@@ -70,6 +73,18 @@ class BaseRow(tuple):
 
     def _asdict(self):
         return dict(zip(self._fields, self))
+
+    def __contains__(self, name):
+        return name in self._fields
+
+    def get(self, name, default=None):
+        return self[name] if name in self._fields else default
+
+    def keys(self):
+        return self._fields
+
+    def items(self):
+        return self._asdict().items()
 
 
 @functools.lru_cache(maxsize=None)
