@@ -57,8 +57,8 @@ func (m *Machine) failSource(source string, err error, why string) {
 }
 
 func (m *Machine) setAside(rejections []*pb.Rejection, why string) {
-	m.log(true, "planning the job without the results that have failed", "reason", why, "operator",
-		checkpoint.LabelOf(m.manifest, rejections[0].Operator))
+	m.log(true, "planning the job again, to follow a change or to set a result aside", "reason", why,
+		"operator", checkpoint.LabelOf(m.manifest, rejections[0].Operator))
 	m.replan = &Replan{Rejections: rejections}
 	m.finish(&End{Replan: m.replan}, why)
 }

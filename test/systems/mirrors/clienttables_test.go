@@ -89,7 +89,7 @@ func (r *clientTables) replaceColumn() {
 type onRejection func()
 
 func (f onRejection) Write(line []byte) (int, error) {
-	if strings.Contains(string(line), "planning the job without the results") {
+	if strings.Contains(string(line), "planning the job again") {
 		f()
 	}
 	return len(line), nil
