@@ -48,7 +48,7 @@ type SourceCapabilities struct {
 
 	// OrderedSplits means that the splits are bounded, and listed from oldest to newest. If their rows
 	// reach a sink with a key without being aggregated, the engine reads one split at a time, so the
-	// newest row wins.
+	// newest row wins. It does the same if they have no event time, and an operator follows their arrival.
 	OrderedSplits bool
 	// StrictOrder means that the user has asked for that order. The engine then also keeps it for other
 	// sinks, unless the source has an event time, by which splits are merged instead.

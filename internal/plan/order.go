@@ -24,6 +24,15 @@ func (p *Plan) NeedsOrder(from *Node, isOrdered func(sink *Node) bool) *Node {
 	return nil
 }
 
+// FollowsArrival reports whether n is a process function, or records the arrival of its rows for an
+// operator that may order them by it.
+func (p *Plan) FollowsArrival(n *Node) bool {
+	if n.Kind == KindArrival && !n.BeginsSpread() {
+		return p.NeedsOrder(n, func(*Node) bool { return false }) != nil
+	}
+	return n.Kind == KindProcess
+}
+
 // ignoresOrder reports whether n is known to compute the same bag of rows from any order of its
 // input, as long as no watermark overtakes a row.
 func (n *Node) ignoresOrder() bool {

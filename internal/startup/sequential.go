@@ -47,14 +47,26 @@ func twinsOf(p *plan.Plan, source *plan.Node) (twins []*plan.Node) {
 }
 
 // isSequential reports whether one lane must read the splits of a source in order. In parallel, an
-// older file could overwrite the rows of a newer one. Such a source uses one core, but chaining its
-// splits with connectors.Split.After would cost a checkpoint for each file.
+// older file could overwrite the rows of a newer one, or a payment could overtake its order. Such a
+// source uses one core, but chaining its splits with connectors.Split.After would cost a checkpoint
+// for each file.
 func isSequential(p *plan.Plan, source *plan.Node) bool {
 	caps := connectors.OfSource(source.Impl)
-	timed := p.WatermarksOf(source).Timed()
-	lastWins := caps.Changes || feedsUpserts(p, source)
-	return caps.OrderedSplits && (lastWins || (caps.StrictOrder && !timed))
+	if !caps.OrderedSplits {
+		return false
+	}
+	readers := readersOfRows(p, source)
+	if caps.Changes || slices.ContainsFunc(readers, upserts) {
+		return true
+	}
+	if p.WatermarksOf(source).Timed() { // operators can sort the rows instead
+		return false
+	}
+	return caps.StrictOrder || slices.ContainsFunc(readers, p.FollowsArrival)
 }
+
+// upserts reports whether n is a sink in which the last row of each key wins.
+func upserts(n *plan.Node) bool { return len(connectors.OfSink(n.Impl).Key) > 0 }
 
 // mayDivide returns connectors.DescribeRequest.MayDivide for a source. Twins get the same answer,
 // because only equal splits can share a reader.
@@ -106,26 +118,22 @@ func hasOpenParts(manifest *pb.Manifest, source *plan.Node) bool {
 	return false
 }
 
-// feedsUpserts reports whether a node's rows reach an upsert sink without being aggregated. The
-// last write per key then wins, so row order matters.
-func feedsUpserts(p *plan.Plan, from *plan.Node) bool {
+// readersOfRows returns the nodes that get the rows of a node before these are aggregated.
+func readersOfRows(p *plan.Plan, from *plan.Node) (readers []*plan.Node) {
 	hasRows := make([]bool, len(p.Nodes))
 	hasRows[from.ID] = true
 	for _, n := range p.Nodes[from.ID+1:] {
 		if !slices.ContainsFunc(n.Inputs, func(in int) bool { return hasRows[in] }) {
 			continue
 		}
+		readers = append(readers, n)
 		switch n.Kind {
 		case plan.KindFilter, plan.KindProject, plan.KindFunc, plan.KindUnion, plan.KindKeyBy, plan.KindLookup,
-			plan.KindChanges, plan.KindTrim, plan.KindUnnest, plan.KindEventTime, plan.KindCall:
+			plan.KindChanges, plan.KindTrim, plan.KindUnnest, plan.KindEventTime, plan.KindCall, plan.KindArrival:
 			hasRows[n.ID] = true
 		case plan.KindJoin:
 			hasRows[n.ID] = n.Join.Current && hasRows[n.Inputs[0]]
-		default:
-			if len(connectors.OfSink(n.Impl).Key) > 0 {
-				return true
-			}
 		}
 	}
-	return false
+	return readers
 }
