@@ -207,7 +207,8 @@ func (c *compiler) backfill(stored *plan.Node, prefix, label string, q *result) 
 	return c.nodes[name], err
 }
 
-// recompute computes a view again from the sources of a revision, so that its rows have event times, or are final.
+// recompute computes a view again from the sources of a revision, so that its rows have event times and their
+// order, or are final.
 func (c *compiler) recompute(v *view, revision int, isFinal bool) (_ *plan.Node, err error) {
 	name, r := fmt.Sprint(v.Prefix, ".recomputed-", revision), v.relation
 	if isFinal && !v.isFinal {

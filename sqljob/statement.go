@@ -290,6 +290,7 @@ func (c *compiler) plan(text *query, continued *plan.Query, isRecomputed bool) *
 		Rows:          q.identity.Rows,
 		Scans:         q.binder.DescribeScans(root, options.Timing),
 		UsesEventTime: algebra.UsesEventTime(root, options.Timing) || (text.ttl() > 0 && mayForget(root)),
+		UsesArrival:   algebra.UsesArrival(root),
 	}
 	if continued != nil {
 		q.Shares, q.Follows = continued.Shares, continued.Follows
@@ -320,10 +321,16 @@ func (q *result) needsTime(t *algebra.Table) bool {
 	return hasTime && (q.IsRecomputed || q.UsesEventTime)
 }
 
+// needsOrder reports whether a result needs the rows of a view in their order of arrival, which stored rows lack.
+func (c *compiler) needsOrder(q *result, t *algebra.Table) bool {
+	hasOrder := !t.Changing && !c.TypeOf(c.viewTables[t].computed).EventTime.IsWindowed
+	return hasOrder && (q.IsRecomputed || q.UsesArrival) && !q.OnlyLooksUp(t.ID)
+}
+
 // backfills reports whether a result reads the stored rows of a table.
 func (c *compiler) backfills(q *result, t *algebra.Table) bool {
 	if v := c.viewTables[t]; v != nil {
-		return v.Revision != q.Revision && !q.needsTime(t) && !c.needsFinalRows(q, t)
+		return v.Revision != q.Revision && !q.needsTime(t) && !c.needsOrder(q, t) && !c.needsFinalRows(q, t)
 	}
 	return q.Shares[t.ID] != ""
 }

@@ -20,6 +20,7 @@ const backfillSuffix = ".backfill"
 // needs says why the rows of a node cannot come from a backfill.
 type needs struct {
 	eventTime bool // stored rows have no event time
+	arrival   bool // nor do they keep their order
 	stage     bool // the consumer must be in the stage that the next plan gives it
 }
 
@@ -85,6 +86,7 @@ func (m *merger) buildOnce(n *plan.Node, need needs) *placed {
 // buildEmpty places a node that starts empty, and builds its inputs.
 func (m *merger) buildEmpty(n *plan.Node, need needs) *placed {
 	typed := m.typed[n.ID]
+	usesArrival := need.arrival || m.next.FollowsArrival(n)
 	var inputs []*placed
 	for i := range n.Inputs {
 		isLookedUp := n.JoinsCurrentRows() && i == 1
@@ -92,6 +94,7 @@ func (m *merger) buildEmpty(n *plan.Node, need needs) *placed {
 		fixesStage := n.Kind == plan.KindUnion || n.Kind == plan.KindLateRows || n.Time != nil
 		inputs = append(inputs, m.build(m.next.input(n, i), needs{
 			eventTime: typed.In[i].Timed && usesTime && !isLookedUp,
+			arrival:   !typed.In[i].Changelog && usesArrival && !isLookedUp,
 			stage:     fixesStage || (need.stage && n.Kind != plan.KindKeyBy),
 		}))
 	}

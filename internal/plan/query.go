@@ -38,6 +38,7 @@ type Query struct {
 	Scans         []Scan     `json:"scans"`
 	Late          []LateRows `json:"late,omitzero"`
 	UsesEventTime bool       `json:"uses_event_time,omitzero"`
+	UsesArrival   bool       `json:"uses_arrival,omitzero"`
 
 	// Shares names the sources of earlier revisions whose stored rows it reads, by the ID of their table.
 	Shares map[string]string `json:"shares,omitzero"`

@@ -145,6 +145,27 @@ func UsesEventTime(root *Node, timing Timing) bool {
 	return false
 }
 
+// UsesArrival reports whether an operator of an optimized plan may depend on the order in which its rows arrive.
+func UsesArrival(root *Node) bool {
+	nodes := Postorder(root)
+	times := timeValuesOf(nodes)
+	for _, n := range nodes {
+		switch n.Op {
+		case ProcessOp:
+			return true
+		case TopOp, WindowOp, MatchOp:
+			if len(n.Order) > 0 && (times[n.Order[len(n.Order)-1].Column] || Contains(n, ArrivalOp)) {
+				return true
+			}
+		case AggregateOp:
+			if slices.ContainsFunc(n.Aggs, func(a plan.Agg) bool { return a.IsByEventTime }) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
 // LooksAhead reports whether the window functions of n wait for later rows, however long these take to arrive.
 func (n *Node) LooksAhead() bool {
 	countsRows := !n.Frame.Range && n.Frame.End.Number != "" && n.Frame.End.Number[0] != '-'
