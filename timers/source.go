@@ -99,6 +99,10 @@ func (s Source) Watermark(peers ...Source) base.Time {
 // At returns the summary of a producer whose watermark is known, such as a lane of a keyed stage.
 func At(watermark base.Time) Source { return Source{open: true, lowest: watermark, highest: watermark} }
 
+// EndedAt returns the summary of a producer whose input has ended. Its Highest is the latest event
+// time of that input.
+func EndedAt(latest base.Time) Source { return Source{lowest: base.EndOfTime, highest: latest} }
+
 // Merge adds the splits of another observer, so that Watermark needs no peers. If the versions differ,
 // some split may be missing from both summaries, and the watermark is base.NoTime.
 func (s *Source) Merge(other Source) {

@@ -19,8 +19,9 @@ type Lane struct {
 	// Closed is set if the input ended once and then resumed. It is the latest event time before
 	// that end. Windows up to this time have fired and stay closed.
 	Closed *base.Time
-	// Latest returns the job's latest event time once its input has ended. It returns base.NoTime
-	// on a cluster, where each worker knows only its own splits. It may be nil.
+	// Latest returns the latest event time that the operator's sources have read in any lane or
+	// worker, or base.NoTime. An operator of a keyed stage may call it once its input has ended. It
+	// may be nil.
 	Latest func() base.Time
 	// External calls f with the environment for I/O, such as a lookup. The context ends when the
 	// lane stops.

@@ -310,6 +310,30 @@ func (p *process) Watermark(w base.Time, out operator.Collector) error {
 	if p.batched != nil && p.batched.sortsBy >= 0 && w != base.EndOfTime { // it is that of another column
 		return nil
 	}
+	// The watermark of bounded input may jump to the end. A periodic timer would then stop at its
+	// first call, although the input has later rows.
+	if w == base.EndOfTime && p.batched != nil && p.order != nil {
+		if latest := p.latestOfInput(); latest > p.watermark {
+			if err := p.advance(latest, out); err != nil {
+				return err
+			}
+		}
+	}
+	return p.advance(w, out)
+}
+
+// latestOfInput returns the time of the last row of an input in time order that has ended.
+func (p *process) latestOfInput() base.Time {
+	if p.cfg.Latest != nil && p.batched.sortsBy < 0 {
+		if latest := p.cfg.Latest(); latest != base.NoTime {
+			return latest
+		}
+	}
+	return p.order.latest // a query that runs once has only one lane
+}
+
+// advance processes the rows and the timers before a watermark.
+func (p *process) advance(w base.Time, out operator.Collector) error {
 	p.readClock()
 	if p.order != nil {
 		if err := p.order.advance(w, out); err != nil {

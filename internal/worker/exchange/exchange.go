@@ -51,6 +51,7 @@ type Input struct {
 	Schema      *arrow.Schema
 	Key         []arrow.Field // key columns of Schema
 	Feed        checkpoint.Feed
+	Delays      []base.Time     // by which the watermark of each of Feed.Sources trails its event times; may be nil
 	NewCombiner func() Combiner // nil if senders do not pre-aggregate
 	Partials    *arrow.Schema   // of the partial aggregates that the stage can merge; may be nil
 	// Eager means that the rows lead to a sink that does not wait for a checkpoint, so they should not either.
@@ -155,6 +156,9 @@ func New(cfg Config, manifest *pb.Manifest) *Exchange {
 		for range st.Lanes {
 			inbox := NewInbox(producers, depth, cfg.QueueBytes(queues*len(st.Lanes)))
 			inbox.coalesce = checkpoint.Distributed(manifest)
+			for i, input := range st.Inputs {
+				inbox.delays[i] = input.Delays
+			}
 			inboxes = append(inboxes, inbox)
 		}
 		x.inboxes = append(x.inboxes, inboxes)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/timers"
 )
 
@@ -70,6 +71,8 @@ type Inbox struct {
 	ready   chan struct{}
 
 	progress [][]timers.Source // by input: merged from the barriers that have arrived
+	latest   []base.Time       // by input: see Latest
+	delays   [][]base.Time     // by input: Input.Delays
 	partial  bool              // any of these barriers is partial
 	behind   bool              // any of these barriers is behind
 	aligned  []Event           // the watermarks of an aligned barrier, and then the barrier
@@ -91,6 +94,8 @@ type queue struct {
 func NewInbox(producers []int, capacity int, bytes int64) *Inbox {
 	in := &Inbox{capacity: capacity, bytes: bytes, ready: make(chan struct{}, 1)}
 	in.progress = make([][]timers.Source, len(producers))
+	in.latest = slices.Repeat([]base.Time{base.NoTime}, len(producers))
+	in.delays = make([][]base.Time, len(producers))
 	for e, n := range producers {
 		in.inputs = append(in.inputs, timers.NewTracker(n))
 		for i := range n {
@@ -281,8 +286,13 @@ func (in *Inbox) unblock(n Snapshot) {
 			continue
 		}
 		watermark := base.EndOfTime
-		for _, s := range sources {
+		for i, s := range sources {
 			watermark = min(watermark, s.Watermark())
+			latest := s.Highest()
+			if delays := in.delays[input]; delays != nil {
+				latest = operator.AddSaturating(latest, delays[i])
+			}
+			in.latest[input] = max(in.latest[input], latest)
 		}
 		in.aligned = append(in.aligned, Event{Input: input, Watermark: watermark, Advanced: true})
 	}
@@ -293,6 +303,21 @@ func (in *Inbox) unblock(n Snapshot) {
 	for i := range in.queues {
 		in.queues[i].aligning = false
 	}
+}
+
+// Latest returns the latest event time that the sources of some inputs have read, once these have
+// ended. Without arguments, it covers all inputs. It returns base.NoTime if the job has only one
+// group, whose barriers carry no summaries.
+func (in *Inbox) Latest(inputs ...uint32) base.Time {
+	in.mu.Lock()
+	defer in.mu.Unlock()
+	latest := base.NoTime
+	for i, at := range in.latest {
+		if len(inputs) == 0 || slices.Contains(inputs, uint32(i)) {
+			latest = max(latest, at)
+		}
+	}
+	return latest
 }
 
 // Ready is signaled when a message may have arrived.

@@ -334,7 +334,10 @@ func (s *Sender) Barrier(n Snapshot, partial bool) error {
 
 // progress returns Message.Progress for the current barrier.
 func (s *Sender) progress() (sources []timers.Source) {
-	if s.in.Feed.Stage > 0 {
+	if feed := s.in.Feed; feed.Stage > 0 {
+		if s.watermark == base.EndOfTime {
+			return []timers.Source{timers.EndedAt(s.x.Inbox(int(feed.Stage), s.local.Lane).Latest(feed.Inputs...))}
+		}
 		return []timers.Source{timers.At(s.watermark)}
 	}
 	for _, source := range s.in.Feed.Sources {

@@ -124,21 +124,30 @@ type builder struct {
 	reported   map[string]bool         // the operators that the manifest lists
 }
 
-// latest implements operator.Lane.Latest. It takes the minimum over the sources, because an
-// operator may read only one of them.
-func (b *builder) latest() base.Time {
-	if !b.allSplits {
+// latest implements operator.Lane.Latest for the instance of a node in a keyed lane.
+func (b *builder) latest(n *planner.Node, lane int) base.Time {
+	latest := b.set.exchange.Inbox(n.Stage, lane).Latest(n.Inputs...)
+	reaches := map[int]bool{n.Spec.ID: true} // by node: its watermark reaches n
+	for id, x := range slices.Backward(b.opt.Graph.Nodes) {
+		if !reaches[id] {
+			continue
+		}
+		for _, in := range x.Spec.WatermarkInputs() {
+			reaches[in] = true
+		}
+		if b.allSplits && x.Spec.Source != nil {
+			latest = max(latest, operator.AddSaturating(b.peers[x.Spec.Name].highest(), delayOf(x)))
+		}
+	}
+	if latest == base.EndOfTime { // a test has closed all windows
 		return base.NoTime
 	}
-	first := base.EndOfTime
-	for _, src := range b.opt.Graph.Stages[0].Sources {
-		top := b.peers[src.Spec.Name].highest()
-		if top != base.NoTime { // convert the watermark back to an event time
-			top += base.Time(src.Watermarks.MaxDelay.Microseconds())
-		}
-		first = min(first, top)
-	}
-	return first
+	return latest
+}
+
+// delayOf returns the time by which the watermark of a source trails its event times.
+func delayOf(source *planner.Node) base.Time {
+	return base.Time(source.Watermarks.MaxDelay.Microseconds())
 }
 
 // stageLanes is the layout of a stage, which is planned before its lanes are created.
@@ -189,6 +198,9 @@ func (b *builder) planKeyed(st *planner.Stage) (x exchange.Stage) {
 
 func (b *builder) exchangeInput(in *planner.Input) exchange.Input {
 	x := exchange.Input{Schema: in.From.Out.Columns, Key: in.From.Out.KeyFields(), Feed: feedOf(b.opt.Graph, in)}
+	for _, source := range x.Feed.Sources {
+		x.Delays = append(x.Delays, delayOf(b.opt.Graph.Nodes[b.opt.Graph.Plan.Node(source).ID]))
+	}
 	// Another worker may send partial aggregates even if this one has the rule disabled.
 	if p := in.From.NewPreAggregator(); p != nil {
 		x.Partials = p.Schema()

@@ -179,7 +179,7 @@ func (b *builder) target(ctx context.Context, n *planner.Node, l *lane, to map[i
 		Store:       state.Store,
 		Now:         now,
 		Closed:      b.closed[spec.Name],
-		Latest:      b.latest,
+		Latest:      func() base.Time { return b.latest(n, l.index) },
 		Table:       normalizedTable(b.manifest, spec),
 		Truncations: truncationsOf(b.manifest, spec),
 		Unreplayed:  unreplayed,

@@ -13,8 +13,10 @@ import (
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/internal/sql/session"
+	"github.com/sabot-stream/sabot/internal/testutil/runtest"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/objstore/mem"
+	"github.com/sabot-stream/sabot/run"
 	"github.com/sabot-stream/sabot/sqljob"
 	"github.com/sabot-stream/sabot/view"
 )
@@ -140,6 +142,117 @@ func TestProcessFunctionsCompose(t *testing.T) {
 	}
 }
 
+// A view stores the rows of a function in another order.
+func TestLaterReadersOfAProcessFunctionKeepItsOrder(t *testing.T) {
+	tier.Integration(t)
+	t.Chdir(t.TempDir())
+	const script = timedRows + `
+		create function copy(table) returns table (at timestamp, v int) language python as $$ yield row $$;
+		create function trace(table) returns table (path text) language python as $$
+			key.state["path"] = key.state.get("path", "") + str(row.v)
+			yield key.state
+		$$;
+		create materialized view stored as select * from copy(table t partition by k order by at);`
+	text := "k,at,v\n"
+	for _, v := range "52817364" {
+		text += "1,2001-01-01," + string(v) + "\n"
+	}
+	write(t, "t1.csv", text+"2,2001-01-02,0\n")
+	play(t, script)
+	play(t, script+`
+		create materialized view latest as select distinct on (k) v from stored order by k, at desc;
+		create materialized view traced as select max(path) as path from trace(table stored partition by k);`)
+	expect(t, "latest", "v", "4")
+	expect(t, "traced", "path", "52817364")
+}
+
+// Each file has one step of every key, and all of them are waiting at the start.
+func TestFilesReachOperatorsInTheirOrder(t *testing.T) {
+	tier.Integration(t)
+	t.Chdir(t.TempDir())
+	const files, keys = 8, 2000
+	for file := range files {
+		var text strings.Builder
+		text.WriteString("k,step\n")
+		for k := range keys {
+			fmt.Fprintf(&text, "%d,%d\n", k, file)
+		}
+		write(t, fmt.Sprintf("t%d.csv", file), text.String())
+	}
+	const tables = `create table t (k int, step int) with (connector = 'file', url = 't*.csv');
+		create function f(table) returns table (step int, before int) language python as $$
+			yield row.step, key.state.get("step")
+			key.state["step"] = row.step
+		$$;` + outTable
+	for _, steps := range []string{
+		"f(table t partition by k)",
+		"(select step, lag(step) over (partition by k order by proctime()) as before from t)",
+	} {
+		if err := os.RemoveAll("out"); err != nil {
+			t.Fatal(err)
+		}
+		job := sqljob.Parse("shop.sql", tables+"insert into out select step, before from "+steps, nil)
+		if _, err := run.Run(t.Context(), job, run.Options{Store: mem.New(), Lanes: 4}); err != nil {
+			t.Fatal(err)
+		}
+		got := answer(t, "select count(*) as n from 'out/*.parquet' where coalesce(before, -1) = step - 1")
+		if want := []string{fmt.Sprintln(files * keys), "n\n"}; !slices.Equal(got, want) {
+			t.Errorf("%s: the steps in order are %q, want %q", steps, got, want)
+		}
+	}
+}
+
+// Only the key 1 has a timer, and only other keys have later rows. These are in another file, so on a cluster,
+// another worker reads them. The second function is two shuffles away from the source.
+func TestPeriodicTimersRunUntilTheLastRowOfBoundedInput(t *testing.T) {
+	tier.Integration(t)
+	t.Chdir(t.TempDir())
+	write(t, "t1.csv", "k,at\n1,2001-01-01 00:00\n")
+	write(t, "t2.csv", "k,at\n2,2001-01-01 02:30\n3,2001-01-01 03:30\n")
+	const definitions = `create table t (k int, at timestamp, watermark for at as at - interval '2 hours')
+			with (connector = 'file', url = 't*.csv');
+		create table prompt (k int, at timestamp, watermark for at as at) with (connector = 'file', url = 't1.csv');
+		create function copy(table) returns table (at timestamp, k2 int) language python as $$ yield row.at, row.k $$;
+		create function hourly(table) returns table (r text) language python as $$
+			from datetime import timedelta
+			if row is None:
+				yield [f"{key.now.hour} {key.input_ended}"]
+			if key[0] == 1 and not key.input_ended:
+				key.timer = key.now + timedelta(hours=1)
+		$$;`
+	want := []string{"1 False", "2 False", "3 False", "4 True"}
+	for _, input := range []string{
+		"t partition by k",
+		"(select * from prompt union all select * from t where k > 1) partition by k",
+		"(select at, k2 from copy(table t partition by k order by at)) partition by k2",
+	} {
+		query := "select r from hourly(table " + input + " order by at)"
+		script := definitions + "create materialized view v as " + query
+
+		db := session.Open(session.Options{})
+		defer db.Close()
+		if got := runOnce(t, db.Session(), definitions+query+" order by r"); !strings.Contains(got, strings.Join(want, "\n")) {
+			t.Errorf("once, %s gives %q, want %q", query, got, want)
+		}
+
+		alone := runtest.NewCluster(t, nil)
+		o := run.Options{Store: alone.Bucket, Lanes: 4}
+		if _, err := run.Run(t.Context(), sqljob.Parse("meters.sql", script, nil), o); err != nil {
+			t.Fatal(err)
+		}
+		runtest.SameRows(t, "in one process, "+query, want, clusterRows(alone))
+
+		c := runtest.NewCluster(t, nil)
+		c.Opt.Rate = 1 // so that all workers join before the input ends
+		co := startFourWorkers(c, script)
+		<-co.Ended
+		if co.Err != nil {
+			t.Fatal(co.Err)
+		}
+		runtest.SameRows(t, "on a cluster, "+query, want, clusterRows(c))
+	}
+}
+
 // The readers come and go, and the function keeps its state and its single operator.
 func TestEditsOfTheReadersOfAProcessFunction(t *testing.T) {
 	tier.Integration(t)
@@ -188,6 +301,15 @@ def attempt(i):
 	for _, c := range []struct{ signature, code, query, want string }{
 		{"(i int) returns int", "async def f(i):\n\tattempt(i)\n\treturn -i",
 			"select string_agg(f(i)::text, ' ' order by i) from generate_series(1, 7) i", "-1 -2 -3 -4 -5 -6 -7"},
+		{"(i int) returns int", `import asyncio
+async def request(i):
+	attempt(i)
+async def f(i):
+	if not hasattr(asyncio, "TaskGroup"):  # before Python 3.11
+		return await request(i) or -i
+	async with asyncio.TaskGroup() as group:
+		group.create_task(request(i))
+	return -i`, "select string_agg(f(i)::text, ' ' order by i) from generate_series(1, 4) i", "-1 -2 -3 -4"},
 		{"(table) returns table (n int)", `async def f(key, row):
 	key.state["n"] = key.state.get("n", 0) + 1
 	key.timer = row and row.at

@@ -23,5 +23,5 @@ balances() {
 	take >bank.sql
 	take >commands.sh
 	bash -e commands.sh >printed.txt
-	expect tail -n 2 printed.txt <<<"$(take)"
+	take | expect tail -n 2 printed.txt
 }
