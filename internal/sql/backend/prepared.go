@@ -12,6 +12,7 @@ import (
 	"github.com/sabot-stream/sabot/arrow/vector"
 	"github.com/sabot-stream/sabot/internal/base/clock"
 	"github.com/sabot-stream/sabot/internal/parser"
+	"github.com/sabot-stream/sabot/internal/sql/pgtypes"
 	"github.com/sabot-stream/sabot/internal/sql/session"
 )
 
@@ -157,7 +158,34 @@ func (s *Session) execute(ctx context.Context, st session.Statement, n *parser.E
 	if err != nil {
 		return err
 	}
-	return s.Exec(ctx, st, out)
+	return s.Exec(ctx, st, preparedOutput{Output: out, prepared: p})
+}
+
+// ChangedResultType is the error of a prepared statement whose columns have changed. Drivers look
+// for these words, and then prepare the statement again.
+const ChangedResultType = "cached plan must not change result type"
+
+// SameColumns reports whether two results have the same names and types for a client. The names
+// matter because a view may be replaced by one that swaps two columns of the same type.
+func SameColumns(a, b []session.Column) bool {
+	return slices.EqualFunc(a, b, func(a, b session.Column) bool {
+		x, _, _ := pgtypes.Describe(a.Type)
+		y, _, _ := pgtypes.Describe(b.Type)
+		return x == y && a.Name == b.Name
+	})
+}
+
+// preparedOutput refuses a result whose columns have changed since its statement was prepared.
+type preparedOutput struct {
+	session.Output
+	prepared *Prepared
+}
+
+func (o preparedOutput) Begin(columns []session.Column) error {
+	if !SameColumns(columns, o.prepared.Columns) {
+		return fail(o.prepared.Statement, sqlstate.Unsupported, ChangedResultType)
+	}
+	return o.Output.Begin(columns)
 }
 
 // converted casts arguments to the types of their parameters. Decimals keep their digits, and nested values

@@ -232,7 +232,7 @@ func (c *connection) sendError(severity string, err error) {
 	} else if e, ok := errors.AsType[*parser.Error](err); ok {
 		m.Code, m.Message = string(e.State), e.Message
 	}
-	if m.Message == changedResultType {
+	if m.Message == backend.ChangedResultType {
 		m.Routine = changedResultTypeRoutine
 	}
 	m.Message = c.messageField(m.Message)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/arrow/vector"
+	"github.com/sabot-stream/sabot/internal/sql/backend"
 	"github.com/sabot-stream/sabot/internal/sql/pgtypes"
 	"github.com/sabot-stream/sabot/internal/sql/session"
 )
@@ -92,11 +93,6 @@ type rows struct {
 }
 
 func (r *rows) Begin(columns []session.Column) error {
-	sameType := func(a, b session.Column) bool {
-		x, _, _ := pgtypes.Describe(a.Type)
-		y, _, _ := pgtypes.Describe(b.Type)
-		return x == y
-	}
 	switch {
 	case len(columns) > maxColumns:
 		return refusal(sqlstate.TooComplex, "a result may have at most %d columns", maxColumns)
@@ -104,8 +100,8 @@ func (r *rows) Begin(columns []session.Column) error {
 		if err := r.describeRows(append([]session.Column{}, columns...), r.formats, r.session.Settings); err != nil {
 			return err
 		}
-	case !slices.EqualFunc(columns, r.columns, sameType):
-		return refusal(sqlstate.Unsupported, changedResultType)
+	case !backend.SameColumns(columns, r.columns):
+		return refusal(sqlstate.Unsupported, backend.ChangedResultType)
 	}
 	r.columns = columns
 	return r.err
@@ -169,9 +165,6 @@ func (r *rows) End(tag string) error {
 	return r.err
 }
 
-// changedResultType is the error of a prepared statement whose columns have changed. Drivers look for these words,
-// or for the routine that reports them in Postgres, and then prepare the statement again.
-const (
-	changedResultType        = "cached plan must not change result type"
-	changedResultTypeRoutine = "RevalidateCachedQuery"
-)
+// changedResultTypeRoutine is the routine that reports backend.ChangedResultType in Postgres. Some
+// drivers look for it instead of the message.
+const changedResultTypeRoutine = "RevalidateCachedQuery"
