@@ -24,7 +24,7 @@ func TestViewsAreBuiltDuringTheCopyOfATable(t *testing.T) {
 	db := servertest.StartPostgres(t).Database(t)
 	db.Exec("create table t (id int primary key); insert into t select generate_series(1, 30000)")
 	w.Text = fmt.Sprintf(`create table t with (connector = 'postgres', url = '%s', table = 't', create = true);
-		create materialized view v as select count(*) as n from t`, db.URL)
+		create materialized view v with (history = '1h') as select count(*) as n from t`, db.URL)
 	store := checkpoint.Store{Bucket: bucket, Paths: checkpoint.NewPaths("j"), Clock: clock.Real()}
 	want := func(query, text string) {
 		t.Helper()
@@ -68,8 +68,10 @@ func TestViewsAreBuiltDuringTheCopyOfATable(t *testing.T) {
 	copySlowly(run.Options{Fresh: true}, isUnreadable)
 	copySlowly(run.Options{Resnapshot: []string{"t"}}, func() {
 		want("select n from j.v", "n 30000")
-		if got := firstWarning(t, bucket, "select n from j.v"); !strings.Contains(got, "is still being built") {
-			t.Fatalf("a query got the warning %q", got)
+		for _, query := range []string{"select n from j.v", "select n from j.v for system_time as of now()"} {
+			if got := firstWarning(t, bucket, query); !strings.Contains(got, "is still being built") {
+				t.Fatalf("%s: got the warning %q", query, got)
+			}
 		}
 		want("select building from sabot_views", "copying t again")
 	})

@@ -118,6 +118,12 @@ func (x *execution) warnOfView(ctx context.Context, job string, v *view.Material
 		}
 	}
 	x.warnOfClock(job, v)
+	x.warnOfEarlierRows(job, v)
+	x.checkForFailure(ctx, job, v.Name)
+}
+
+// warnOfEarlierRows notes that a view has stopped following its input, if it has.
+func (x *execution) warnOfEarlierRows(job string, v *view.Materialized) {
 	switch {
 	case v.Earlier == nil: // its rows are current
 	case v.Failure != "":
@@ -131,7 +137,6 @@ func (x *execution) warnOfView(ctx context.Context, job string, v *view.Material
 		x.warn(fmt.Sprintf("view %s.%s has the rows of its earlier definition as of %s, until the new one is built (%s)",
 			job, v.Name, v.Earlier.Committed.UTC().Format(time.RFC3339), v.Building))
 	}
-	x.checkForFailure(ctx, job, v.Name)
 }
 
 // warnOfOmissions notes that the statement reads a view which lacks some rows.

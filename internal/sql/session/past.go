@@ -88,5 +88,8 @@ func (s *snapshot) AsOf(name []parser.Ident, t time.Time) (*algebra.Table, error
 		return nil, err
 	}
 	s.warnOfOmissions(job, m.Name, past.Omitted())
+	if m.Earlier != nil && t.After(m.Earlier.Committed) { // The history has no changes since then.
+		s.warnOfEarlierRows(job, m)
+	}
 	return published.PastTable(m, past, s.memory), nil
 }
