@@ -183,3 +183,20 @@ func TestManyFiles(t *testing.T) {
 		})
 	}
 }
+
+// The runtime crashes if it maps more than ulimit -d allows, so the default limit must follow that
+// rather than the machine's memory.
+func TestDefaultMemoryFollowsUlimit(t *testing.T) {
+	tier.Integration(t)
+	dir := t.TempDir()
+	script := "create materialized view v as select count(*) from generate_series(1, 10)"
+	if err := os.WriteFile(filepath.Join(dir, "j.sql"), []byte(script), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	const limited = `ulimit -d 524288 && exec "$0" run j.sql`
+	cmd := exec.CommandContext(t.Context(), "sh", "-c", limited, filepath.Join(bin, "sabot"))
+	cmd.Dir = dir
+	if out, err := cmd.CombinedOutput(); err != nil {
+		t.Errorf("%v\n%.2000s", err, out)
+	}
+}

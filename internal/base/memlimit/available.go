@@ -11,8 +11,12 @@ import (
 	"strings"
 )
 
-// Available returns the lower of the cgroup limit and physical memory in bytes, or 0 if unknown.
-func Available() int64 { return lowest(cgroupLimit(os.DirFS("/")), machine()) }
+// Available returns the lowest of the cgroup limit, the resource limits and physical memory in
+// bytes, or 0 if unknown.
+func Available() int64 {
+	root := os.DirFS("/")
+	return lowest(lowest(cgroupLimit(root), resourceLimit(root)), machine())
+}
 
 // lowest returns the lower of two limits, where 0 means no limit.
 func lowest(a, b int64) int64 {
@@ -20,6 +24,18 @@ func lowest(a, b int64) int64 {
 		return b
 	}
 	return a
+}
+
+// resourceLimit returns the lower of the limits that ulimit -d and ulimit -v set, or 0. The Go
+// runtime crashes if it maps more than that, even if it never touches the pages.
+func resourceLimit(root fs.FS) (limit int64) {
+	text := read(root, "/proc/self/limits")
+	for _, name := range []string{"Max data size", "Max address space"} {
+		_, values, _ := strings.Cut(text, name)
+		soft, _, _ := strings.Cut(strings.TrimSpace(values), " ")
+		limit = lowest(limit, parseLimit(soft))
+	}
+	return limit
 }
 
 // cgroupLimit returns the memory limit of the process in cgroups v1 and v2, or 0.

@@ -1,6 +1,7 @@
 package memlimit
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"testing/fstest"
@@ -35,6 +36,26 @@ func TestCgroupLimit(t *testing.T) {
 		}
 		if got := cgroupLimit(root); got != c.want {
 			t.Errorf("%s: the limit is %d, want %d", c.name, got, c.want)
+		}
+	}
+}
+
+func TestResourceLimit(t *testing.T) {
+	const limits = "Max data size        %s     unlimited    bytes\n" +
+		"Max stack size       100    unlimited    bytes\n" +
+		"Max address space    %s     unlimited    bytes\n"
+	for _, c := range []struct {
+		data, addressSpace string
+		want               int64
+	}{
+		{"unlimited", "unlimited", 0},
+		{"300", "unlimited", 300},
+		{"unlimited", "400", 400},
+		{"300", "200", 200},
+	} {
+		root := fstest.MapFS{"proc/self/limits": {Data: fmt.Appendf(nil, limits, c.data, c.addressSpace)}}
+		if got := resourceLimit(root); got != c.want {
+			t.Errorf("ulimit -d %s -v %s: the limit is %d, want %d", c.data, c.addressSpace, got, c.want)
 		}
 	}
 }
