@@ -242,6 +242,38 @@ func TestRecreatedSinkTopic(t *testing.T) {
 	wantChange(t, sink.Publish(t.Context(), connectors.Output{Identity: recorded.Identity}), connectors.Replaced)
 }
 
+// A short run must drop the partitions of a deleted topic before their outage ends the run.
+func TestShortRunSkipsADeletedTopic(t *testing.T) {
+	tier.Integration(t)
+	t.Parallel()
+	c := cluster(t, 1, kfake.SeedTopics(2, "orders-eu"))
+	send(t, c, &kgo.Record{Value: []byte(`{"id": 1}`)})
+	send(t, c, &kgo.Record{Value: []byte(`{"id": 2}`), Topic: "orders-eu"})
+	var sum atomic.Int64
+	options := run.Options{Bucket: t.TempDir(), UntilIdle: true}
+	runOnce := func(want int64) {
+		t.Helper()
+		source := kafka.Source{Brokers: c.ListenAddrs(), Pattern: "orders.*", Like: struct{ ID int64 }{}}
+		job := sabot.NewJob("skips")
+		job.Source("orders", source, sabot.SkipLost()).
+			Immediate("out", callback.Immediate(func(_ context.Context, rows []struct{ ID int64 }) error {
+				for _, row := range rows {
+					sum.Add(row.ID)
+				}
+				return nil
+			}))
+		if _, err := run.Run(t.Context(), job, options); err != nil || sum.Load() != want {
+			t.Fatalf("the ids add up to %d, want %d; the error is %v", sum.Load(), want, err)
+		}
+	}
+	runOnce(3)
+	if _, err := adminOf(t, c).DeleteTopic(t.Context(), "orders-eu"); err != nil {
+		t.Fatal(err)
+	}
+	send(t, c, &kgo.Record{Value: []byte(`{"id": 4}`)})
+	runOnce(7)
+}
+
 // The first rows of a new partition are not late, although the next regular discovery is an hour away.
 func TestNewPartitionsHoldTheWatermark(t *testing.T) {
 	tier.Integration(t)

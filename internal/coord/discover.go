@@ -23,6 +23,8 @@ type Discovery struct {
 	Every   time.Duration
 	// SkipLost abandons splits that no longer exist, even if they have not been read to their end.
 	SkipLost bool
+	// HasMissing means that the start could not find an unfinished split, so a listing is urgent.
+	HasMissing bool
 	// OnlyEdits means that the discovery finds no input, so a sync waits for it only after an edit.
 	OnlyEdits bool
 	// List enumerates the existing splits of each source. It must not modify the committed manifest. For a
@@ -48,6 +50,9 @@ func (d *Driver) discover(ctx context.Context, x Discovery, rounds <-chan uint64
 	x.Every = cmp.Or(x.Every, defaultEvery)
 	wait, failing := x.Every, time.Duration(0)
 	if checkpoint.SourceOf(d.Manifest(), x.Sources[0]).GetTwinsDiffer() { // their views wait for a listing
+		wait = min(wait, firstRelist)
+	}
+	if x.HasMissing {
 		wait = min(wait, firstRelist)
 	}
 	more := map[string]int{}
@@ -101,6 +106,11 @@ func (d *Driver) discover(ctx context.Context, x Discovery, rounds <-chan uint64
 			if l.More {
 				more[l.Source] = len(l.Now) / 2
 			}
+			// A missing split counts as lost only after a second listing. Until then its reader
+			// reports an outage, which would end a short run.
+			if wait > missingTimeout && lacksSplit(manifest, *l) {
+				wait = missingTimeout
+			}
 			// Upload here, because the machine does no I/O and may only commit an archive that exists.
 			if checkpoint.ArchiveDue(manifest, *l) {
 				if l.Archive = d.archive(ctx, manifest, *l); l.Archive == nil {
@@ -114,6 +124,11 @@ func (d *Driver) discover(ctx context.Context, x Discovery, rounds <-chan uint64
 			return
 		}
 	}
+}
+
+// lacksSplit reports whether a listing lacks a split that the job has not read to its end.
+func lacksSplit(manifest *pb.Manifest, l checkpoint.Listing) bool {
+	return len(checkpoint.WouldDiscover(manifest, checkpoint.SourceOf(manifest, l.Source), l).Missing) > 0
 }
 
 // giveUp ends the job if discoveries have failed for too long, and reports whether it has. It keeps the
@@ -288,7 +303,7 @@ func (m *Machine) handleMissing(src *pb.Source, missing []*pb.Split, now time.Ti
 			err := fmt.Errorf("split %q of source %q no longer exists, but had not been read to its end: its rows "+
 				"after position %q are lost (%d rows had been read). To continue without them, allow the source to "+
 				"lose rows with on_loss = 'skip'",
-				s.Id, src.Name, s.Position, s.Rows)
+				s.Id, checkpoint.TableReadBy(m.manifest, src.Name), s.Position, s.Rows)
 			m.failSource(src.Name, base.WithKind(base.Invalid, err), "input is lost")
 			return
 		}

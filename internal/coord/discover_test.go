@@ -65,6 +65,7 @@ func TestMachineDiscovery(t *testing.T) {
 
 func TestMachineMissingSplit(t *testing.T) {
 	r := newLiveRig(t)
+	r.m.manifest.Sources[0].Table = "orders" // as if an edit had added the source
 	r.discover()
 	r.want() // its reader may be about to report that it has read everything
 	r.wait(missingTimeout)
@@ -74,8 +75,8 @@ func TestMachineMissingSplit(t *testing.T) {
 	r.wait(missingTimeout)
 	r.discover()
 	r.want("stop", "end finished=false")
-	if err := r.end.Err; base.KindOf(err) != base.Invalid || !strings.Contains(err.Error(), `split "a" of source "src"`) ||
-		!strings.Contains(err.Error(), "on_loss") {
+	if err := r.end.Err; base.KindOf(err) != base.Invalid ||
+		!strings.Contains(err.Error(), `split "a" of source "orders"`) || !strings.Contains(err.Error(), "on_loss") {
 		t.Errorf("the job ended with %v; want the name of the split and the way to continue", err)
 	}
 

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -54,7 +55,7 @@ func (l *leader) newTerm(start startup.Start, tune func(*coord.Options)) term {
 	l.hasRequests.Store(start.MoreRequests)
 	l.isRelisted.Store(false)
 	opt := coord.Options{
-		Discoveries: l.discoveries(start.Plan, start.Manifest),
+		Discoveries: l.discoveries(start),
 		Replan:      start.MoreRequests,
 		UntilIdle:   l.Flags.UntilIdle,
 		Flow:        lane.FlowOf(start.Graph),
@@ -182,23 +183,24 @@ func (l *leader) supervise(ctx, work context.Context, driver *coord.Driver, stop
 }
 
 // discoveries returns the periodic split discoveries that the coordinator must run.
-func (l *leader) discoveries(p *plan.Plan, first *pb.Manifest) (all []coord.Discovery) {
-	env := l.starter.env
+func (l *leader) discoveries(start startup.Start) (all []coord.Discovery) {
+	env, p := l.starter.env, start.Plan
 	if !l.Flags.Drain { // a drain must finish the run as it is
 		all = append(all, coord.Discovery{Sources: []string{coord.Requests}, Every: requestInterval(p), OnlyEdits: true,
 			List: l.lookForRequests})
 	}
 	lister := startup.NewLister(env, p)
-	for _, sources := range checkpoint.Twins(first) {
+	for _, sources := range checkpoint.Twins(start.Manifest) {
 		n := p.Node(sources[0])
 		d := startup.DiscovererOf(n)
 		if d == nil || n.TakesRequests() {
 			continue
 		}
 		all = append(all, coord.Discovery{
-			Sources:  sources,
-			Every:    d.Capabilities().DiscoverEvery,
-			SkipLost: n.Source.SkipLost,
+			Sources:    sources,
+			Every:      d.Capabilities().DiscoverEvery,
+			SkipLost:   n.Source.SkipLost,
+			HasMissing: slices.ContainsFunc(sources, func(s string) bool { return slices.Contains(start.MissingIn, s) }),
 			// A mirror's readers notice the changes of the tables that its views read.
 			OnlyEdits: n.IsCatalog(),
 			List: func(ctx context.Context, manifest *pb.Manifest, exhaustive bool) ([]checkpoint.Listing, error) {

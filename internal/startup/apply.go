@@ -25,6 +25,8 @@ type Start struct {
 	MoreInput  bool // new input must wait until the closing job has finished
 	// MoreRequests is set if requests wait for another start, which should follow at once.
 	MoreRequests bool
+	// MissingIn names the sources whose listing lacks a split that the job has not read to its end.
+	MissingIn []string
 }
 
 // Resumes reports whether an unfinished run continues with the same graph.
@@ -120,6 +122,7 @@ func (a *applier) prepareJob(ctx context.Context, action Action) (err error) {
 		lane.FlowOf(a.d.Graph).Reopen(a.d.Manifest)
 		a.start.MustCommit = a.start.MustCommit || r.mustCommit
 		a.start.MoreInput = r.moreInput
+		a.start.MissingIn = r.missingIn
 	}
 	if err != nil {
 		return err

@@ -17,7 +17,8 @@ type refresher struct {
 	basis
 	manifest *pb.Manifest
 
-	mustCommit, moreInput bool // as in Start
+	mustCommit, moreInput bool     // as in Start
+	missingIn             []string // likewise
 }
 
 // refresh lists the sources. Those without discovery use the result of Describe.
@@ -172,6 +173,9 @@ func (r *refresher) applyListing(src *pb.Source, l checkpoint.Listing) {
 	l.Known, l.Starting = checkpoint.CopySplits(src), true
 	relisted := l.ListedUs != src.ListedUs
 	found := checkpoint.Discovered(manifest, l, func() uint32 { return checkpoint.GroupsIn(manifest, 0)[0] })
+	if len(found.Missing) > 0 {
+		r.missingIn = append(r.missingIn, src.Name)
+	}
 	// An invocation with nothing to read takes no checkpoint. With notifications, the next one
 	// would not make this discovery again.
 	reads := slices.ContainsFunc(found.Added, func(s *pb.Split) bool { return !s.Ended })
