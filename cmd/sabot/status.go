@@ -8,13 +8,18 @@ import (
 	"io"
 	"time"
 
+	"github.com/dustin/go-humanize/english"
+
 	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/base/clock"
 	"github.com/sabot-stream/sabot/internal/cli/screen"
 	"github.com/sabot-stream/sabot/internal/control"
 	"github.com/sabot-stream/sabot/internal/control/health"
+	"github.com/sabot-stream/sabot/internal/control/mirrors"
 	"github.com/sabot-stream/sabot/internal/control/pb"
+	"github.com/sabot-stream/sabot/internal/control/request"
 	"github.com/sabot-stream/sabot/internal/control/status"
 )
 
@@ -35,6 +40,7 @@ func (statusCmd) Help() string {
 type jobStatus struct {
 	*status.Job
 	Checkpoint *inspection `json:"checkpoint,omitempty"` // only with --details
+	Pending    []string    `json:"pending,omitempty"`    // the requests that the job has yet to carry out
 
 	manifest *pb.Manifest
 	state    health.State
@@ -51,7 +57,7 @@ func (c statusCmd) Run(ctx context.Context, w io.Writer) error {
 		var text bytes.Buffer
 		now, err := c.fetch(ctx)
 		if err == nil {
-			c.addVerifications(ctx, now.Job)
+			c.addFromBucket(ctx, now)
 			err = c.print(&text, now)
 		}
 		if err == nil && !c.JSON && last != nil && last.Run == now.Run && now.CommittedUs > last.CommittedUs {
@@ -110,6 +116,32 @@ func (c statusCmd) fetch(ctx context.Context) (*jobStatus, error) {
 	return &jobStatus{Job: s, manifest: job.manifest, state: job.state}, nil
 }
 
+// addFromBucket adds the pending requests, and the results of verifications. A cluster can be
+// reached without its bucket, and its status then lacks both.
+func (c statusCmd) addFromBucket(ctx context.Context, s *jobStatus) {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	bucket, err := openBucket(ctx, c.Bucket)
+	if err != nil {
+		return
+	}
+	defer bucket.Close()
+	store := &checkpoint.Store{Bucket: bucket, Paths: checkpoint.NewPaths(s.Job.Job), Clock: clock.Real()}
+	if len(s.Mirrors) > 0 {
+		s.Mirrors = mirrors.WithVerifications(ctx, store, s.Run, s.Mirrors)
+	}
+	ofOwner, _ := request.Owner.Read(ctx, store) // the rest of the status is still useful
+	for _, r := range request.Owner.Pending(ofOwner, s.manifest) {
+		if !r.IsEmpty() { // otherwise it was withdrawn
+			s.Pending = append(s.Pending, r.String())
+		}
+	}
+	ofClients, _ := request.Clients.Read(ctx, store) // likewise
+	if n := len(request.Clients.Pending(ofClients, s.manifest)); n > 0 {
+		s.Pending = append(s.Pending, english.Plural(n, "edit", "")+" of client views")
+	}
+}
+
 func (c statusCmd) print(w io.Writer, s *jobStatus) error {
 	if c.Details && s.Term > 0 {
 		s.Checkpoint = inspect(s.manifest, s.Report)
@@ -118,6 +150,9 @@ func (c statusCmd) print(w io.Writer, s *jobStatus) error {
 		return printJSON(w, s)
 	}
 	printStatus(w, s.Job, c.Tables)
+	for _, what := range s.Pending {
+		printWrapped(w, "pending: ", what)
+	}
 	if s.FromBucket {
 		fmt.Fprintln(w, "state:", s.state)
 	}

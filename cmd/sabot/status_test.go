@@ -156,3 +156,19 @@ func TestStatusJSON(t *testing.T) {
 		}
 	}
 }
+
+func TestStatusShowsPendingRequests(t *testing.T) {
+	p := newProject(t, nil)
+	p.script("set client_views = true;", watchedSales, countOfSales)
+	p.turn("")
+	p.expect("repair j --rebuild v", 0, "pending")
+	p.put("client.sql", "create materialized view j.w as table j.v")
+	p.expect("sql -f client.sql", 0)
+	p.expect("status j", 1, "pending: --rebuild v pending: 1 edit of client views")
+	p.turn("")
+	p.expect("repair j --rebuild v", 0, "pending")
+	p.expect("repair j --cancel", 0)
+	if out := p.expect("status j", 1); strings.Contains(out, "pending") {
+		t.Errorf("the status shows a request that was carried out or withdrawn:\n%s", out)
+	}
+}

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"context"
 	"fmt"
 	"io"
 	"slices"
@@ -9,9 +8,7 @@ import (
 
 	"github.com/jedib0t/go-pretty/v6/table"
 
-	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/internal/control/mirrors"
-	"github.com/sabot-stream/sabot/internal/control/status"
 )
 
 // shownTables is the number of a mirror's tables that the text lists without --tables.
@@ -76,19 +73,4 @@ func sourcesOf(list []mirrors.Mirror) map[string]bool {
 		}
 	}
 	return sources
-}
-
-// addVerifications adds the results of verifications to the tables. A cluster can be reached
-// without its bucket, and then has none.
-func (c statusCmd) addVerifications(ctx context.Context, s *status.Job) {
-	if len(s.Mirrors) == 0 {
-		return
-	}
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
-	defer cancel()
-	if bucket, err := openBucket(ctx, c.Bucket); err == nil {
-		defer bucket.Close()
-		store := checkpoint.Store{Bucket: bucket, Paths: checkpoint.NewPaths(s.Job)}
-		s.Mirrors = mirrors.WithVerifications(ctx, &store, s.Run, s.Mirrors)
-	}
 }
