@@ -217,7 +217,11 @@ func (in *Interpreter) interrupt() {
 // with a line break, and the innermost comes last.
 func (in *Interpreter) traceback() (frames string) {
 	const maxFrames = 10
-	_ = in.tracebacks.SetDeadline(time.Now().Add(time.Second))   // a process that it has forked may hold the pipe
+	patience := 10 * time.Second // A busy machine may take that long to deliver the signal.
+	if in.excess.Load() > 0 {
+		patience = time.Second // The job fails unless this memory is freed within three seconds.
+	}
+	_ = in.tracebacks.SetDeadline(time.Now().Add(patience))      // a process that it has forked may hold the pipe
 	text, _ := io.ReadAll(io.LimitReader(in.tracebacks, 64<<10)) // the frames so far will do
 	for line := range bytes.Lines(text) {
 		name, isFrame := bytes.CutPrefix(line, []byte(`  File "`))

@@ -26,6 +26,10 @@ func TestPythonHandlers(t *testing.T) {
 		"job/json.py":         "def f(x): return 1",
 		"job/failing.py": "import ctypes, time\ndef hangs(x):\n  time.sleep(99)\ndef raises(x):\n  return x / 0\n" +
 			"def crashes(x):\n  ctypes.string_at(0)",
+		"job/slow.py": "import signal, time\ndef reacts(x):\n" +
+			"  signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGUSR1])\n" +
+			"  signal.sigwait([signal.SIGUSR1]); time.sleep(1.5)\n" +
+			"  signal.pthread_sigmask(signal.SIG_UNBLOCK, [signal.SIGUSR1]); signal.raise_signal(signal.SIGUSR1)",
 		"elsewhere.py": "def f(x): return 1",
 		"<command>":    "",
 	} {
@@ -47,6 +51,7 @@ func TestPythonHandlers(t *testing.T) {
 		"failing:raises":        `failing.py", line 5, in raises`,
 		"failing:hangs":         `failing.py", line 3 in hangs`,
 		"failing:crashes":       `failing.py", line 7 in crashes`,
+		"slow:reacts":           `slow.py", line 5 in reacts`, // as if the machine were busy
 	} {
 		script := fmt.Sprintf(`create or replace function f(x int) returns int language python
 			with (handler = '%s', timeout = '2s'); select f(1)`, handler)
