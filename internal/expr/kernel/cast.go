@@ -160,6 +160,9 @@ func castTo(n node, t, u arrow.DataType) (node, arrow.DataType, error) {
 		if isInt(t) && arrow.TypeEqual(types.CommonInteger(t, u), u) { // every value fits
 			return n, u, nil
 		}
+		if types.IsString(t) && !isBinary(t) && !arrow.IsUnsignedInteger(u.ID()) { // so that an error names u
+			return castFromString(n, u), u, nil
+		}
 		n, _, err := castTo(n, t, types.Int64)
 		return narrow(n, u), u, err
 	}

@@ -78,6 +78,25 @@ func constant(t *testing.T, text string) string {
 	}
 }
 
+func TestCastOfTextNamesItsType(t *testing.T) {
+	for text, want := range map[string]string{
+		"cast('x' as int)":          `"x" is not a valid integer`,
+		"cast('40000' as smallint)": `"40000" is not a valid smallint`,
+	} {
+		e, err := parser.Parse(text)
+		if err != nil {
+			t.Fatal(err)
+		}
+		p, err := Compile(e, arrow.NewSchema(nil, nil))
+		if err == nil {
+			_, err = p.Eval(nil, 1)
+		}
+		if err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: got the error %v, want %q", text, err, want)
+		}
+	}
+}
+
 func TestFunctionErrors(t *testing.T) {
 	for text, want := range map[string]string{
 		"lowr(s)":                       `unknown function "lowr" (did you mean "lower"?); the functions are`,
