@@ -10,6 +10,7 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/operators/aggfunc"
 	"github.com/sabot-stream/sabot/internal/operators/arrange"
+	"github.com/sabot-stream/sabot/internal/operators/join"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/internal/operators/rowstore"
 	"github.com/sabot-stream/sabot/internal/plan"
@@ -74,6 +75,8 @@ func termsDiffer(was, now []*pb.Term) string {
 		switch old := termNamed(was, t.Name); {
 		case old == nil && t.Name == rowstore.FingerprintTerm:
 			gainsFingerprints = true
+		case old == nil && t.Name == join.OrderTerm: // This reason is reported for both sides.
+			all = append(all, "the join now compares its inputs with < or >")
 		case old == nil:
 			all = append(all, fmt.Sprintf("its %s is now %s", t.Name, t.Value))
 		case old.Value != t.Value:

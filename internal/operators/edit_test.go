@@ -365,7 +365,7 @@ func TestIncompatibilityOfFingerprints(t *testing.T) {
 	sorted := &pb.Term{Name: "sort order", Value: "n"}
 	for want, terms := range map[string][]*pb.Term{
 		"its input was append-only and is a changelog": {rowstore.Fingerprinted()},
-		"its sort order is now n":                      {sorted, rowstore.Fingerprinted()},
+		"the join now compares its inputs with < or >": {sorted, rowstore.Fingerprinted()},
 	} {
 		if got := operators.Incompatibility(&pb.Table{}, &pb.Table{Terms: terms}); got != want {
 			t.Errorf("with the terms %v: %q, want %q", terms, got, want)

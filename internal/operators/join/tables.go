@@ -17,9 +17,9 @@ const (
 	ttlJoinTable   = "join with ttl" // timed, but by a ttlClock
 )
 
-// orderTerm names the term of a table whose suffixes start with a sort key. Its value is
+// OrderTerm names the term of a table whose suffixes start with a sort key. Its value is
 // rangeSide.order.
-const orderTerm = "sort order"
+const OrderTerm = "sort order"
 
 // The state columns that precede a side's own columns.
 const (
@@ -73,7 +73,7 @@ func (j *joinPlan) tables(n *operator.Node) (out [2]joinTable) {
 			t.Terms = append(t.Terms, operator.WindowTerms(j.spec.Window)...)
 		}
 		if j.isSorted(i) {
-			t.Terms = append(t.Terms, &pb.Term{Name: orderTerm, Value: j.ranges.sides[i].order()})
+			t.Terms = append(t.Terms, &pb.Term{Name: OrderTerm, Value: j.ranges.sides[i].order()})
 		}
 		if s.retracts || j.isSorted(i) {
 			t.Terms = append(t.Terms, rowstore.Fingerprinted())
