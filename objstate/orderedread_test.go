@@ -43,6 +43,35 @@ func TestOrderedStepsBoundMemory(t *testing.T) {
 	}
 }
 
+// The row budget shrinks when other lanes open their stores. A step that is under way keeps its
+// fetched rows, or each of its remaining keys would take a request.
+func TestOrderedStepOutlastsItsBudget(t *testing.T) {
+	const keys, rows = 400, 100
+	w := newOrderedWorld(t, 0)
+	w.restart(0, false)
+	for n := range keys * rows {
+		w.add(fmt.Sprint(n%keys), suffixOf(n), 1)
+	}
+	w.barrier()
+	w.land()
+	w.restart(2<<20, false)
+	var slots []uint32
+	for key := range keys {
+		slots = append(slots, w.slot(fmt.Sprint(key)))
+	}
+	for from, to := range w.table.Steps(slots, nil) {
+		w.memory.stores.Store(64)
+		prefetched := w.keys.s.Stats().Lookups
+		for key := from; key < to; key++ {
+			w.table.First(slots[key])
+			w.table.Shed()
+		}
+		if n := w.keys.s.Stats().Lookups - prefetched; n > 0 {
+			t.Fatalf("the keys from %d to %d took %d further lookups", from, to, n)
+		}
+	}
+}
+
 // A table that is too large to preload is loaded once its reads have cost as much. The runs of snapshots in
 // flight must then count exactly once, whether the segments have them already or not.
 func TestPagedTableBecomesResident(t *testing.T) {
