@@ -92,9 +92,11 @@ func TestTimersWaitForTheInputAtTheStart(t *testing.T) {
 			return nil
 		})
 		p.OnRow(func(m runtest.Measure) error {
-			if at, _ := due.Get(); m.Value == payment {
+			switch m.Value {
+			case payment:
+				at, _ := due.Get()
 				wake.Cancel(at)
-			} else if m.Value == order {
+			case order:
 				due.Put(m.At.Add(20 * time.Minute))
 				wake.Set(m.At.Add(20 * time.Minute))
 			}
