@@ -14,6 +14,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/base/clock"
 	"github.com/sabot-stream/sabot/internal/control"
+	"github.com/sabot-stream/sabot/internal/control/pb"
 	"github.com/sabot-stream/sabot/internal/coord"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
@@ -37,6 +38,11 @@ func leading(t *testing.T, listen string, sec control.Security) (s *control.Serv
 			return leadership == "mine"
 		})
 	}()
+	tier.Wait(t, "the term to begin", func() bool {
+		_, err := s.Leads(ctx, &controlpb.LeadsRequest{Leadership: "mine"})
+		return err == nil
+	})
+	<-names
 	return s, func() (got []string) {
 			for len(names) > 0 {
 				got = append(got, <-names)
