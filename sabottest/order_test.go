@@ -52,6 +52,8 @@ func TestEqualTimesKeepTheOrderOfTheInput(t *testing.T) {
 			emit("backward", backward.Final("backward-final"), sabot.Col("previous"), what)
 			top := orders.Top("top", 2, sabot.Latest(), sabot.Rank("rank"))
 			emit("top", top.Final("top-final"), sabot.Col("rank"), what)
+			sorted := orders.Top("sorted", 2, sabot.Asc("order"), sabot.Desc("at"), sabot.Rank("rank"))
+			emit("sorted", sorted.Final("sorted-final"), sabot.Col("rank"), what)
 			emit("last", orders.KeepLast("last", 0).Final("last-final"), "", what)
 			ends := orders.Aggregate("ends", sabot.First("what").As("first"), sabot.Last("what").As("last"))
 			emit("ends", ends.Final("ends-final"), sabot.Col("first"), sabot.Col("last"))
@@ -68,6 +70,7 @@ func TestEqualTimesKeepTheOrderOfTheInput(t *testing.T) {
 				sabottest.Want(h, "lag-out", pair{"", "open"}, pair{"open", "pay"}, pair{"pay", "close"})
 				if name != "process" { // the column of a Go function is not known to be its event time
 					sabottest.Want(h, "backward-out", pair{"", "close"}, pair{"close", "pay"}, pair{"pay", "open"})
+					sabottest.Want(h, "sorted-out", pair{"1", "close"}, pair{"2", "pay"})
 				}
 				sabottest.Want(h, "top-out", pair{"1", "close"}, pair{"2", "pay"})
 				sabottest.Want(h, "last-out", pair{"", "close"})

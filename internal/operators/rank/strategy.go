@@ -47,9 +47,17 @@ const periodWidth = base.Time(60_000_000)
 
 // SortedOrder returns the order of a top-N that keeps its rows in a rowstore.Sorted.
 func SortedOrder(s *plan.TopSpec, in operator.RowType) *rowstore.Order {
-	order := rowstore.SortedOrder(in, s.By, s.Latest)
+	by, comparesTies := s.By, in.Changelog || s.Ties
+	if in.Columns.HasField(plan.ArrivalColumn) {
+		if len(by) > 0 { // it ends with the event time
+			by = append(slices.Clip(by), plan.Order{Column: plan.ArrivalColumn})
+		} else { // the position must follow the event time, so it can only be the first of the other fields
+			comparesTies = true
+		}
+	}
+	order := rowstore.SortedOrder(in, by, s.Latest)
 	order.Expires = strategyOf(s, in) == windowStrategy
-	order.HashesTies = !order.Expires && !in.Changelog && !s.Ties && !in.Columns.HasField(plan.ArrivalColumn)
+	order.HashesTies = !order.Expires && !comparesTies
 	return order
 }
 
