@@ -40,7 +40,7 @@ type Flags struct {
 	CSV     bool              `xor:"format" help:"Print the results of queries as CSV with a header, and nothing else."`
 	JSON    bool              `xor:"format" help:"Print each row of a query as a line of JSON, and nothing else."`
 	Arrow   bool              `xor:"format" help:"Write the result of each query as an Arrow IPC stream, and nothing else."`
-	Bucket  string            `help:"Bucket of jobs, a folder or URL. Each job is a read-only schema with its materialized views (default: .sabot if that folder exists)." placeholder:"URL"`
+	Bucket  string            `help:"Bucket of jobs, a folder or URL. Each job is a database with its views (default: .sabot if that folder exists)." placeholder:"URL"`
 	Param   map[string]string `help:"Parameters for the options of connectors." placeholder:"NAME=VALUE;..."`
 	Timeout *time.Duration    `help:"Time limit of a statement. 0 means no limit (default: 0, or 1m with --listen)." placeholder:"DURATION"`
 	Memory  string            `help:"Memory limit of a statement or a materialized view, such as 512MiB. From that size up, it also limits a whole server. 0 means no limit (default: a third of the container's or machine's memory, or an eighth with --listen)." placeholder:"SIZE"`
