@@ -1,4 +1,4 @@
-// Package process runs a measurement in a child process, to isolate its memory use and CPU time.
+// Package process runs jobs and measurements in child processes, to isolate their memory use and CPU time.
 package process
 
 import (

@@ -14,7 +14,6 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot"
-	measured "github.com/sabot-stream/sabot/bench/harness/process"
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
@@ -176,7 +175,7 @@ func (r *largeRun) reach(rows int64, workers int) {
 		space := stored.bytes / float64(r.p.Keys*wideValue)
 		r.peakSpace = max(r.peakSpace, space)
 		for _, name := range r.c.names("worker") {
-			r.peakRSS = max(r.peakRSS, measured.PeakRSSOf(r.c.procs[name].cmd.Process.Pid))
+			r.peakRSS = max(r.peakRSS, r.c.procs[name].PeakRSS())
 		}
 		if read >= rows && len(manifest.Groups) == workers {
 			r.t.Logf("%v: %d rows, %d workers, stored over live %.2f (peak %.2f), peak RSS %d MiB",

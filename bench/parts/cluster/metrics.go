@@ -1,47 +1,23 @@
 package cluster
 
 import (
-	"bufio"
 	"context"
 	"fmt"
-	"net/http"
-	"strconv"
 	"strings"
 	"time"
 
+	"github.com/sabot-stream/sabot/bench/harness/process"
 	"github.com/sabot-stream/sabot/internal/base/clock"
 	"github.com/sabot-stream/sabot/internal/storage/metered"
 )
 
-// scraped maps each Prometheus series, with its labels, to its value.
-type scraped map[string]float64
-
 // scrape reads a process's metrics.
-func (c *cluster) scrape(ctx context.Context, name string) (scraped, error) {
-	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
-	defer cancel()
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+c.procs[name].http+"/metrics", nil)
-	if err != nil {
-		return nil, err
-	}
-	resp, err := http.DefaultClient.Do(req)
+func (c *cluster) scrape(ctx context.Context, name string) (process.Metrics, error) {
+	m, err := process.Scrape(ctx, c.procs[name].http)
 	if err != nil {
 		return nil, fmt.Errorf("read the metrics of %s: %w", name, err)
 	}
-	defer resp.Body.Close()
-	m := scraped{}
-	lines := bufio.NewScanner(resp.Body)
-	for lines.Scan() {
-		text := lines.Text()
-		i := strings.LastIndexByte(text, ' ')
-		if i < 0 || text[0] == '#' {
-			continue
-		}
-		if v, err := strconv.ParseFloat(text[i+1:], 64); err == nil {
-			m[text[:i]] = v
-		}
-	}
-	return m, lines.Err()
+	return m, nil
 }
 
 // waitForMetrics waits until all processes serve their metrics.
@@ -78,12 +54,12 @@ func (c *cluster) calls(ctx context.Context) (map[string]calls, error) {
 		if err != nil {
 			return nil, err
 		}
-		all[name] = m.calls()
+		all[name] = callsIn(m)
 	}
 	return all, nil
 }
 
-func (m scraped) calls() calls {
+func callsIn(m process.Metrics) calls {
 	byOp := calls{}
 	for series, v := range m {
 		if !strings.HasPrefix(series, "sabot_storage_operations_total{") {

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot/bench/harness/buckets"
+	"github.com/sabot-stream/sabot/bench/harness/process"
 	"github.com/sabot-stream/sabot/internal/control"
 	"github.com/sabot-stream/sabot/internal/control/pb"
 	"github.com/sabot-stream/sabot/internal/testutil/freeport"
@@ -28,22 +29,17 @@ type cluster struct {
 	env        []string // options that only the coordinators or only the workers read
 	checkpoint time.Duration
 	addrs      []string // of the coordinators
-	procs      map[string]*process
+	procs      map[string]*member
 	next       int // number of the next worker
 
 	oneCPU     bool   // each process uses one CPU
 	stopBucket func() // nil if the cluster has no bucket of its own
 }
 
-type process struct {
-	cmd   *exec.Cmd
-	http  string
-	ended chan struct{}
-}
-
-// cpu returns the CPU time of a process that has ended.
-func (p *process) cpu() time.Duration {
-	return p.cmd.ProcessState.UserTime() + p.cmd.ProcessState.SystemTime()
+// member is a coordinator or a worker.
+type member struct {
+	*process.Child
+	http string
 }
 
 // cluster returns a cluster with an empty bucket and without processes.
@@ -54,7 +50,7 @@ func (b *Bench) cluster(name string, checkpoint time.Duration, params ...string)
 		dir:        filepath.Join(b.dir, name),
 		url:        buckets.Within(b.bucket, name),
 		checkpoint: checkpoint,
-		procs:      map[string]*process{},
+		procs:      map[string]*member{},
 	}
 	if err := os.MkdirAll(c.samples(), 0o755); err != nil {
 		return nil, err
@@ -90,15 +86,11 @@ func (c *cluster) start(name string, flags ...string) error {
 	}
 	defer log.Close()
 	cmd.Stdout, cmd.Stderr = log, log
-	if err := cmd.Start(); err != nil {
+	child, err := process.Start(cmd)
+	if err != nil {
 		return fmt.Errorf("start %s: %w", name, err)
 	}
-	p := &process{cmd, http, make(chan struct{})}
-	c.procs[name] = p
-	go func() {
-		defer close(p.ended)
-		_ = cmd.Wait() // its log shows how it ended
-	}()
+	c.procs[name] = &member{child, http}
 	return nil
 }
 
@@ -157,24 +149,15 @@ func (c *cluster) up(ctx context.Context, coordinators, workers int) (*watch, er
 // kill sends SIGKILL to a process and waits for it to exit.
 func (c *cluster) kill(name string) { c.end(name, syscall.SIGKILL) }
 
-// gracePeriod is the time between a signal and SIGKILL.
-const gracePeriod = 2 * time.Minute
-
 // end signals a process and waits for it to exit.
 func (c *cluster) end(name string, sig syscall.Signal) {
-	_ = c.procs[name].cmd.Process.Signal(sig) // it may have exited already
+	c.procs[name].Signal(sig)
 	c.wait(name)
 }
 
 func (c *cluster) wait(name string) {
-	p := c.procs[name]
+	c.procs[name].Wait()
 	delete(c.procs, name)
-	select {
-	case <-p.ended:
-	case <-time.After(gracePeriod):
-		_ = p.cmd.Process.Kill() // it may have ended
-		<-p.ended
-	}
 }
 
 // down stops the workers, then the coordinators. A clean stop takes a final checkpoint.
@@ -186,7 +169,7 @@ func (c *cluster) down(clean bool) {
 	for _, role := range []string{"worker", "coordinator"} {
 		names := c.names(role)
 		for _, name := range names {
-			_ = c.procs[name].cmd.Process.Signal(sig) // it may have ended
+			c.procs[name].Signal(sig)
 		}
 		for _, name := range names {
 			c.wait(name) // a second signal would skip the final checkpoint
@@ -216,10 +199,8 @@ func (c *cluster) names(role string) (names []string) {
 // alive returns an error if a process has exited.
 func (c *cluster) alive() error {
 	for name, p := range c.procs {
-		select {
-		case <-p.ended:
+		if p.HasExited() {
 			return fmt.Errorf("%s exited unexpectedly: %s", name, c.tail(name))
-		default:
 		}
 	}
 	return nil

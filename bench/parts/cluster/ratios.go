@@ -70,9 +70,9 @@ func (b *Bench) cpuOf(
 	procs, names := maps.Clone(c.procs), c.names("worker")
 	c.down(false)
 	for _, name := range names {
-		workers += procs[name].cpu()
+		workers += procs[name].TotalCPUTime()
 	}
-	return workers, procs["coordinator-0"].cpu(), nil
+	return workers, procs["coordinator-0"].TotalCPUTime(), nil
 }
 
 // shuffleLatency measures the median latency of eight workers relative to one, at a low rate.

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/bench/harness/process"
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/base/clock"
@@ -174,7 +175,7 @@ func deliver(ctx context.Context, files []string, dir string, rate int) error {
 
 // usageDuring returns the CPU time and the requests of all processes while work runs.
 func (c *cluster) usageDuring(ctx context.Context, work func() error) (used sqlUsage, err error) {
-	before := map[string]scraped{}
+	before := map[string]process.Metrics{}
 	for name := range c.procs {
 		if before[name], err = c.scrape(ctx, name); err != nil {
 			return used, err
@@ -191,7 +192,7 @@ func (c *cluster) usageDuring(ctx context.Context, work func() error) (used sqlU
 		for series := range during {
 			during[series] -= before[name][series]
 		}
-		requests := cost.RequestsOf(during.calls())
+		requests := cost.RequestsOf(callsIn(during))
 		used.requests.Reads += requests.Reads
 		used.requests.Writes += requests.Writes
 		cpu := during["process_cpu_seconds_total"]

@@ -4,21 +4,18 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
-	"net"
-	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strconv"
-	"strings"
 	"sync"
 	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/sabot-stream/sabot/bench/harness/process"
 	"github.com/sabot-stream/sabot/internal/base/clock"
+	"github.com/sabot-stream/sabot/internal/testutil/freeport"
 	"github.com/sabot-stream/sabot/objstore/file"
 )
 
@@ -30,8 +27,7 @@ type program struct {
 	sqlAddress, httpAddress string
 
 	mu      sync.Mutex
-	current *exec.Cmd
-	exited  chan struct{} // closed when current has exited
+	current *process.Child
 	kills   int
 }
 
@@ -40,17 +36,9 @@ func newProgram(path, dir, script, database string) (*program, error) {
 	p := &program{dir: dir, database: database}
 	var errPath, errSQL, errHTTP error
 	p.path, errPath = filepath.Abs(path)
-	p.sqlAddress, errSQL = freeAddress()
-	p.httpAddress, errHTTP = freeAddress()
+	p.sqlAddress, errSQL = freeport.New()
+	p.httpAddress, errHTTP = freeport.New()
 	return p, errors.Join(errPath, errSQL, errHTTP, os.WriteFile(filepath.Join(dir, "bench.sql"), []byte(script), 0o644))
-}
-
-func freeAddress() (string, error) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		return "", err
-	}
-	return l.Addr().String(), l.Close()
 }
 
 func (p *program) command(ctx context.Context, args ...string) *exec.Cmd {
@@ -77,17 +65,13 @@ func (p *program) start(ctx context.Context) error {
 	defer log.Close()
 	cmd := p.command(context.WithoutCancel(ctx), "run", "--sql", p.sqlAddress, "--http", p.httpAddress, "--pprof")
 	cmd.Stderr = log
-	if err := cmd.Start(); err != nil {
+	child, err := process.Start(cmd)
+	if err != nil {
 		return err
 	}
-	exited := make(chan struct{})
-	go func() {
-		defer close(exited)
-		_ = cmd.Wait() // kill and withConn report an exit
-	}()
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.current, p.exited = cmd, exited
+	p.current = child
 	return nil
 }
 
@@ -101,11 +85,10 @@ func (p *program) kill() error {
 	if p.current == nil {
 		return nil
 	}
-	err := p.current.Process.Kill()
-	<-p.exited
+	p.current.Stop(os.Kill)
 	p.current = nil
 	p.kills++
-	return err
+	return nil
 }
 
 // countKills returns the number of kills so far, or the job's log if the process has stopped by
@@ -113,13 +96,9 @@ func (p *program) kill() error {
 func (p *program) countKills() (int, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	select {
-	case <-p.exited:
-		if p.current != nil {
-			log, err := os.ReadFile(filepath.Join(p.dir, "log"))
-			return 0, errors.Join(err, fmt.Errorf("the job has stopped: %s", log[max(0, len(log)-4000):]))
-		}
-	default:
+	if p.current != nil && p.current.HasExited() {
+		log, err := os.ReadFile(filepath.Join(p.dir, "log"))
+		return 0, errors.Join(err, fmt.Errorf("the job has stopped: %s", log[max(0, len(log)-4000):]))
 	}
 	return p.kills, nil
 }
@@ -187,7 +166,7 @@ func (u usage) String() string {
 
 func (p *program) usage(ctx context.Context) (u usage, _ error) {
 	const mib = 1 << 20
-	metrics, err := p.metrics(ctx)
+	metrics, err := process.Scrape(ctx, p.httpAddress)
 	if err != nil {
 		return u, err
 	}
@@ -217,26 +196,4 @@ func (p *program) usage(ctx context.Context) (u usage, _ error) {
 		WHERE database = current_database()`
 	err = conn.QueryRow(ctx, retained, mib).Scan(&u.log)
 	return u, err
-}
-
-// metrics returns the samples of the process by name, including their labels.
-func (p *program) metrics(ctx context.Context) (map[string]float64, error) {
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+p.httpAddress+"/metrics", nil)
-	if err != nil {
-		return nil, err
-	}
-	response, err := http.DefaultClient.Do(request)
-	if err != nil {
-		return nil, err
-	}
-	defer response.Body.Close()
-	text, err := io.ReadAll(response.Body)
-	metrics := map[string]float64{}
-	for line := range strings.Lines(string(text)) {
-		name, value, _ := strings.Cut(strings.TrimSpace(line), " ")
-		if number, err := strconv.ParseFloat(value, 64); err == nil { // other lines are comments
-			metrics[name] = number
-		}
-	}
-	return metrics, err
 }

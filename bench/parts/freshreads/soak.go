@@ -36,7 +36,7 @@ var soakMigrations = [quarter]string{
 	"DROP TABLE coupons",
 }
 
-// soakQueries are those of the client views. The first needs a column that no other view reads.
+// soakQueries define the client views. The first query needs a column that no other view reads.
 var soakQueries = [quarter]string{
 	"SELECT channel AS k, count(*) AS n FROM orders GROUP BY 1",
 	"SELECT status AS k, sum(cents) AS n FROM orders o JOIN items ON order_id = o.id GROUP BY 1",
@@ -174,8 +174,8 @@ func (a *application) readOwnWrites(ctx context.Context, p *program, isOver *ato
 	return times, nil
 }
 
-// reportGrowth compares the second quarter of the run with the third for the resources of the
-// process, and with the fourth for those that outlast it.
+// reportGrowth compares the second quarter of the run with a later one: with the third for the
+// resources of the process, and with the fourth for the bucket and the slot.
 func (a *application) reportGrowth(w io.Writer, history []usage) error {
 	var errs []error
 	for _, r := range []struct {

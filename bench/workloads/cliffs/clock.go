@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"strings"
 	"time"
-
-	"github.com/sabot-stream/sabot/bench/harness/process"
 )
 
 // clock compares the CPU time of a minute in which 100 rows leave the last 30 days with that of building the view.
@@ -50,13 +48,13 @@ func (r runningJob) minuteAfter(ctx context.Context, orders string) (float64, er
 	if _, err := r.commit(ctx); err != nil {
 		return 0, err
 	}
-	before, err := process.CPUTime(r.pid)
+	before, err := r.CPUTime()
 	if err != nil {
 		return 0, err
 	}
-	if err := r.await(time.Minute, func() bool { return true }); err != nil {
+	if err := r.Await(time.Minute, func() bool { return true }); err != nil {
 		return 0, err
 	}
-	after, err := process.CPUTime(r.pid)
+	after, err := r.CPUTime()
 	return after - before, err
 }

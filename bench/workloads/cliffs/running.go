@@ -3,7 +3,6 @@ package cliffs
 import (
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"time"
@@ -14,8 +13,7 @@ import (
 // A runningJob is a job with a process that watches its folders.
 type runningJob struct {
 	*job
-	pid    int
-	exited <-chan struct{}
+	*process.Child
 }
 
 // whileRunning starts a process, waits until it is idle, calls f, and stops the process.
@@ -31,69 +29,36 @@ func (j *job) whileRunningWith(ctx context.Context, flags []string, f func(runni
 	}
 	var log bytes.Buffer
 	cmd.Stderr = &log
-	if err := cmd.Start(); err != nil {
+	child, err := process.Start(cmd)
+	if err != nil {
 		return err
 	}
-	exited := make(chan struct{})
-	go func() {
-		defer close(exited)
-		_ = cmd.Wait() // it is stopped by a signal, and await notices an earlier exit
-	}()
 	defer func() {
-		_ = cmd.Process.Signal(os.Interrupt) // fails only if it has exited
-		<-exited
+		child.Stop(os.Interrupt)
 		if err != nil {
 			err = fmt.Errorf("%w; the job's log is: %s", err, bytes.TrimSpace(log.Bytes()))
 		}
 	}()
-	r := runningJob{j, cmd.Process.Pid, exited}
+	r := runningJob{j, child}
 	if err := r.awaitCommit(ctx); err != nil {
 		return err
 	}
-	if err := r.awaitIdle(); err != nil {
+	if err := r.AwaitIdle(600 * time.Millisecond); err != nil {
 		return err
 	}
 	return f(r)
 }
 
-// await polls a condition at an interval, for as long as the process runs.
-func (r runningJob) await(interval time.Duration, done func() bool) error {
-	ticker := time.NewTicker(interval)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-r.exited:
-			return errors.New("the job has stopped")
-		case <-ticker.C:
-			if done() {
-				return nil
-			}
-		}
-	}
-}
-
 func (r runningJob) awaitCommit(ctx context.Context) error {
-	return r.await(20*time.Millisecond, func() bool {
+	return r.Await(20*time.Millisecond, func() bool {
 		s, err := r.committed(ctx) // fails until the job has created its manifest
 		return err == nil && s.RowsRead >= r.rows
 	})
 }
 
-// awaitIdle waits until compactions have ended, which is when the process uses under 5 % of a core.
-func (r runningJob) awaitIdle() error {
-	const interval = 600 * time.Millisecond
-	last := 0.0
-	return r.await(interval, func() bool {
-		now, err := process.CPUTime(r.pid)
-		used := now - last
-		last = now
-		return err == nil && used < 0.05*interval.Seconds()
-	})
-}
-
 // commit releases the staged files, and returns the CPU time in seconds until they are committed.
 func (r runningJob) commit(ctx context.Context) (float64, error) {
-	before, err := process.CPUTime(r.pid)
+	before, err := r.CPUTime()
 	if err != nil {
 		return 0, err
 	}
@@ -103,6 +68,6 @@ func (r runningJob) commit(ctx context.Context) (float64, error) {
 	if err := r.awaitCommit(ctx); err != nil {
 		return 0, err
 	}
-	after, err := process.CPUTime(r.pid)
+	after, err := r.CPUTime()
 	return after - before, err
 }

@@ -22,7 +22,6 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/sabot-stream/sabot/bench/harness/process"
 	"github.com/sabot-stream/sabot/bench/harness/report"
 )
 
@@ -82,10 +81,10 @@ func measureBuild(ctx context.Context, o Options, j *job, w io.Writer) error {
 	if err := j.catchUp(ctx); err != nil {
 		return err
 	}
-	if err := j.awaitIdle(); err != nil {
+	if err := j.AwaitIdle(time.Second); err != nil {
 		return err
 	}
-	cpu, errCPU := j.cpuTime()
+	cpu, errCPU := j.CPUTime()
 	stored, errStored := j.storedRows(ctx)
 	rows, errRows := j.db.countRows(ctx, captured)
 	if err := errors.Join(errCPU, errStored, errRows, j.check(ctx)); err != nil {
@@ -100,7 +99,7 @@ func measureBuild(ctx context.Context, o Options, j *job, w io.Writer) error {
 
 // measureTransactions sends the transactions, and prints the CPU time until the job has committed them.
 func measureTransactions(ctx context.Context, o Options, j *job, w io.Writer) error {
-	oursBefore, errSabot := j.cpuTime()
+	oursBefore, errSabot := j.CPUTime()
 	theirsBefore, errPostgres := j.db.cpuTimes(ctx)
 	if err := errors.Join(errSabot, errPostgres); err != nil {
 		return err
@@ -117,7 +116,7 @@ func measureTransactions(ctx context.Context, o Options, j *job, w io.Writer) er
 	if err := j.catchUp(ctx); err != nil {
 		return err
 	}
-	oursAfter, errSabot := j.cpuTime()
+	oursAfter, errSabot := j.CPUTime()
 	theirsAfter, errPostgres := j.db.cpuTimes(ctx)
 	if err := errors.Join(errSabot, errPostgres, j.check(ctx)); err != nil {
 		return err
@@ -131,6 +130,6 @@ func measureTransactions(ctx context.Context, o Options, j *job, w io.Writer) er
 		report.Print(w, o.JSON, "transactions: CPU time", "ms/transaction", ours/n*1e3),
 		report.Print(w, o.JSON, "transactions: CPU time of PostgreSQL", "ms/transaction", theirs/n*1e3),
 		report.Print(w, o.JSON, "transactions: CPU time over PostgreSQL's", "x", ours/theirs),
-		report.Print(w, o.JSON, "peak RSS", "MiB", float64(process.PeakRSSOf(j.cmd.Process.Pid)>>20)),
+		report.Print(w, o.JSON, "peak RSS", "MiB", float64(j.PeakRSS()>>20)),
 	)
 }

@@ -31,11 +31,10 @@ var captured = []string{"customer", "orders", "new_order", "order_line", "item",
 
 // A job is a running process that keeps the reports current.
 type job struct {
+	*process.Child
 	db              *database
 	program, folder string
-	cmd             *exec.Cmd
 	log             bytes.Buffer
-	exited          chan struct{}
 }
 
 // startJob starts the sabot program in a folder, which receives the job's script and its bucket.
@@ -49,23 +48,17 @@ func startJob(ctx context.Context, program, folder string, db *database) (*job, 
 	if err := os.WriteFile(filepath.Join(folder, "job.sql"), []byte(script.String()), 0o644); err != nil {
 		return nil, err
 	}
-	j := &job{db: db, program: program, folder: folder, exited: make(chan struct{})}
-	j.cmd = j.command(ctx, "run", "job.sql")
-	j.cmd.Env, j.cmd.Stderr = append(os.Environ(), "PGURL="+db.url), &j.log
-	if err := j.cmd.Start(); err != nil {
-		return nil, err
-	}
-	go func() {
-		defer close(j.exited)
-		_ = j.cmd.Wait() // it is stopped by a signal, and await notices an earlier exit
-	}()
-	return j, nil
+	j := &job{db: db, program: program, folder: folder}
+	cmd := j.command(ctx, "run", "job.sql")
+	cmd.Env, cmd.Stderr = append(os.Environ(), "PGURL="+db.url), &j.log
+	var err error
+	j.Child, err = process.Start(cmd)
+	return j, err
 }
 
 // stop ends the process, and returns its log.
 func (j *job) stop() []byte {
-	_ = j.cmd.Process.Signal(os.Interrupt) // fails only if it has exited
-	<-j.exited
+	j.Stop(os.Interrupt)
 	return bytes.TrimSpace(j.log.Bytes())
 }
 
@@ -75,46 +68,17 @@ func (j *job) command(ctx context.Context, args ...string) *exec.Cmd {
 	return cmd
 }
 
-// await polls a condition at an interval, for as long as the process runs.
-func (j *job) await(interval time.Duration, done func() bool) error {
-	ticker := time.NewTicker(interval)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-j.exited:
-			return errors.New("the job has stopped")
-		case <-ticker.C:
-			if done() {
-				return nil
-			}
-		}
-	}
-}
-
 // catchUp waits until the job has committed all earlier transactions.
 func (j *job) catchUp(ctx context.Context) error {
 	var step int
 	if err := j.db.conn.QueryRow(ctx, "UPDATE progress SET step = step + 1 RETURNING step").Scan(&step); err != nil {
 		return err
 	}
-	return j.await(500*time.Millisecond, func() bool {
+	return j.Await(500*time.Millisecond, func() bool {
 		rows, err := j.rows(ctx, "reached") // fails until the job has created its manifest
 		return err == nil && len(rows) == 1 && rows[0][0] == strconv.Itoa(step)
 	})
 }
-
-// awaitIdle waits until compactions have ended, which is when the process uses under 5 % of a core.
-func (j *job) awaitIdle() error {
-	last := 0.0
-	return j.await(time.Second, func() bool {
-		now, err := j.cpuTime()
-		used := now - last
-		last = now
-		return err == nil && used < 0.05
-	})
-}
-
-func (j *job) cpuTime() (seconds float64, err error) { return process.CPUTime(j.cmd.Process.Pid) }
 
 // rows returns the committed rows of a view as text.
 func (j *job) rows(ctx context.Context, view string) ([][]string, error) {
