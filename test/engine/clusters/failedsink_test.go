@@ -54,7 +54,7 @@ func wantFailure(t *testing.T, err error, phrases ...string) {
 	}
 }
 
-// Workers die and keys move meanwhile. The running job notices the repair by itself.
+// Workers die and keys move while the sink is broken. After the repair, the sink resumes without a restart.
 func TestASinkFailsAlone(t *testing.T) {
 	tier.Integration(t)
 	for name, fault := range map[string]func() error{

@@ -13,8 +13,8 @@ import (
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
-// Some workers have no split, so only the barriers of the others tell them that input is still waiting. The function
-// is two shuffles away from the source.
+// Workers without a split learn only from the barriers of other workers that input is still waiting.
+// The function is two shuffles away from the source.
 func TestTimersWaitForTheInputOfAllWorkers(t *testing.T) {
 	tier.Integration(t)
 	synctest.Test(t, func(t *testing.T) {
