@@ -1,4 +1,5 @@
-# Runs the full test tier and govulncheck, and looks for flaky tests: every night, on request, and before a release.
+# Runs the full test tier, long random tests and govulncheck, and looks for flaky tests: every night, on request,
+# and before a release.
 name: nightly
 on:
   schedule:
@@ -23,6 +24,28 @@ jobs:
       # Root is needed to install packages and to run a container.
       - run: sudo git config --global --add safe.directory "$PWD"
       - run: sudo env "PATH=$PATH" make -k test-full
+  # The random tests that are too slow to run at these sizes in the full tier.
+  long:
+    runs-on: ubuntu-latest
+    timeout-minutes: 240
+    strategy:
+      fail-fast: false
+      matrix:
+        test:
+          - ./test/systems -run RandomEdits -edits 200
+          - ./test/systems -run CatchingUp -catch-up-trials 6
+          - ./test/programs -run ClientViewsUnderKills -client-statements 75
+          - ./test/systems/mirrors -run AmongNeighbors -neighbor-rounds 67
+    steps:
+      - uses: actions/checkout@v5
+      - uses: actions/setup-go@v6
+        with:
+          go-version: 1.26.x
+          check-latest: true
+      - uses: mamba-org/setup-micromamba@v2
+      - run: sudo git config --global --add safe.directory "$PWD"
+      - run: sudo env "PATH=$PATH" make integration-tools rie
+      - run: sudo env "PATH=$PATH" SABOT_TIER=full go test ${{ matrix.test }} -timeout 3h
   flakes:
     runs-on: ubuntu-latest
     timeout-minutes: 120

@@ -3,6 +3,7 @@ package programs
 import (
 	"context"
 	"errors"
+	"flag"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -331,9 +332,11 @@ func isLeftToJob(err error) bool {
 		strings.Contains(err.Error(), "the statement has taken effect"))
 }
 
+var clientStatements = flag.Int("client-statements", tier.Scale(5, 20),
+	"number of statements by each client of a job that is killed")
+
 func TestClientViewsUnderKills(t *testing.T) {
 	tier.Integration(t)
-	statements := tier.Scale(5, 75) // of each client
 	for name, start := range map[string]func(*servedShop, string){
 		"process": inOneProcess, "cluster": onACluster, "lambda": onLambda,
 	} {
@@ -363,7 +366,7 @@ func TestClientViewsUnderKills(t *testing.T) {
 				o := &viewOwner{s.connect(), rand.New(rand.NewPCG(i, 2)), fmt.Sprintf("c%d_", i), map[string]string{}}
 				owners = append(owners, o)
 				clients.Go(func() {
-					for range statements {
+					for range *clientStatements {
 						if err := o.step(); err != nil {
 							t.Error(err)
 							return

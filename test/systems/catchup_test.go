@@ -2,6 +2,7 @@ package systems
 
 import (
 	"errors"
+	"flag"
 	"fmt"
 	"math/rand/v2"
 	"strings"
@@ -31,6 +32,8 @@ var catchUpLayers = []string{
 	"select * from (%s) x where not exists (select from dims d where d.k = x.k and d.v %% 3 = 0)",
 }
 
+var catchUpTrials = flag.Int("catch-up-trials", tier.Scale(1, 2), "number of random queries that catch up with a log")
+
 // catchUpTrial has a view with one row: the number of a transaction, and a checksum of a random query.
 type catchUpTrial struct {
 	*testing.T
@@ -46,7 +49,7 @@ type catchUpTrial struct {
 func TestRandomQueriesWhileCatchingUp(t *testing.T) {
 	tier.Integration(t)
 	server := servertest.StartPostgres(t)
-	for trial := range tier.Scale(1, 6) {
+	for trial := range *catchUpTrials {
 		r := rand.New(rand.NewPCG(*runtest.FirstSeed, uint64(trial)))
 		c := &catchUpTrial{T: t, db: server.Database(t), bucket: mem.New(), answers: map[string]bool{}}
 		rows := "select id, k, v from facts"

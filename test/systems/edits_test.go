@@ -153,7 +153,7 @@ func TestRandomEdits(t *testing.T) {
 	server := servertest.StartPostgres(t)
 	for _, language := range []editLanguage{sqlEdits, jobFileEdits} {
 		t.Run(language.name, func(t *testing.T) {
-			edits := tier.Scale(language.shortTrial, 200)
+			edits := tier.Scale(language.shortTrial, 40)
 			c := newEditTrial(t, server.Database(t), *runtest.FirstSeed)
 			c.language = language
 			c.play(cmp.Or(*editCount, edits))

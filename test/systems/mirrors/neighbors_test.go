@@ -1,6 +1,7 @@
 package mirrors
 
 import (
+	"flag"
 	"fmt"
 	"net/http"
 	"os"
@@ -113,6 +114,10 @@ func answerWith(status int) func(*neighborhood, string) {
 	return func(h *neighborhood, view string) { h.statuses.Store(view, status) }
 }
 
+// The sixth round is the first with little memory.
+var neighborRounds = flag.Int("neighbor-rounds", tier.Scale(1, 6),
+	"number of histories among neighbors, for each deployment")
+
 // kindsOfRound returns the kinds for a round, which has one history for each deployment.
 func kindsOfRound(round int) (kinds []neighborKind) {
 	for _, k := range neighborKinds {
@@ -143,7 +148,7 @@ func TestResultsAreTheSameAmongNeighbors(t *testing.T) {
 	// A history mostly waits, so more of them run at once than -parallel would allow.
 	var histories sync.WaitGroup
 	slots := make(chan struct{}, 4*runtime.GOMAXPROCS(0))
-	for i := range tier.Scale(len(deployments), 200) {
+	for i := range *neighborRounds * len(deployments) {
 		seed := int(*runtest.FirstSeed) + i
 		deployment := deployments[seed%len(deployments)]
 		slots <- struct{}{}
