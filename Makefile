@@ -13,7 +13,7 @@ export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath -tags=disable_grpc_module
 .PHONY: help goflags install wheel run flights ui routes live lakehouse test test-work test-race flakes
 .PHONY: test-integration test-full test-all race fuzz lint vulncheck fmt build reference docs image release lambda
 .PHONY: lambda-local cluster cluster-kill cluster-burst cluster-scale cluster-status cluster-down page-libraries proto
-.PHONY: clean
+.PHONY: clean test-overlapped test-postgres18
 
 help: ## list the targets
 	@grep -hE '^[a-z0-9-]+:.*##' $(MAKEFILE_LIST) | sed 's/:.*## /\t/' | expand -t 18
@@ -67,6 +67,7 @@ CORES = $(shell getconf _NPROCESSORS_ONLN)
 JOBS = $(shell expr $(CORES) + 2)
 SLOWEST = ./test/sql/jobs ./test/engine/clusters
 SLOWEST_INTEGRATION = ./test/sql/jobs ./test/systems ./cmd/sabot ./connectors/mysql ./connectors/postgres
+SLOWEST_FULL = ./test/programs ./test/systems ./test/systems/mirrors ./cmd/sabot ./connectors/postgres ./terraform
 SLOWEST_RACE = ./objstate ./objstate/segment
 SELECT = $(GO) run ./internal/testutil/selecttests
 
@@ -95,16 +96,24 @@ test-integration: integration-tools lint ## run lint and the integration tier; i
 
 test-full: lint docs test-all race fuzz ## run all tiers, the race detector and the fuzzers; needs root for containers
 
-# One package at a time, because this tier asserts elapsed time.
+# Tests that need an idle machine run last.
 test-all: export SABOT_TIER = full
 test-all: full-tools
-	$(TEST) -p 1 -timeout 2h ./...
-	SABOT_POSTGRES=$(POSTGRES18) $(TEST) -timeout 1h ./connectors/postgres
+	$(MAKE) -j2 test-overlapped test-postgres18
+	@alone=$$($(SELECT) alone) && $(TEST) -p 1 -parallel 1 -timeout 1h $$alone
 	cd deploy && PATH="$$PATH:$(CURDIR)/.tools/conda/helm/bin" $(TEST) -timeout 20m ./...
 	cd test/web/page && $(TEST) ./...
 	cd bench/peers/pebble && $(GO) vet .
 	$(MAKE) page-libraries && git diff --exit-code --stat internal/web/assets/vendor
 	promtool test rules deploy/monitoring/alerts_test.yaml
+
+# One of the JOBS is left to test-postgres18.
+test-overlapped:
+	@alone=$$($(SELECT) alone) && \
+		$(TEST) -p $$(($(JOBS) - 1)) -parallel $(JOBS) -timeout 3h -skip "$${alone#*-run=}" $(SLOWEST_FULL) ./...
+
+test-postgres18:
+	SABOT_POSTGRES=$(POSTGRES18) $(TEST) -timeout 2h ./connectors/postgres
 
 race: ## run the tests that need no server with the race detector; needs a C compiler
 	SABOT_TIER=unit CGO_ENABLED=1 $(TEST) -race -short -timeout 1h ./...

@@ -256,7 +256,7 @@ func TestInvocationBeforeTimeout(t *testing.T) {
 	tier.Wait(t, "two invocations that read rows", func() bool {
 		r := f.mustInvoke(t, 4*time.Second)
 		read := r.Rows - last.Rows
-		if r.Why != "deadline" || r.Finished || read > 800 || (read <= 0 && tier.IsFull()) {
+		if r.Why != "deadline" || r.Finished || read > 800 || (read <= 0 && tier.IsAlone()) {
 			t.Fatalf("the reply is %+v after %+v", r, last)
 		}
 		if read > 0 {
@@ -286,7 +286,7 @@ func TestMistakes(t *testing.T) {
 
 // Lambda sends SIGTERM before it ends a process. An invocation then commits the rows that it has read.
 func TestTerminated(t *testing.T) {
-	tier.Full(t)
+	tier.Alone(t)
 	f := startFunction(t, "SABOT_RATE=500", "SABOT_CHECKPOINT=1h")
 	f.put(t, "a.jsonl", 0, 60)
 	go f.invoke("{}", time.Minute)

@@ -121,7 +121,7 @@ func TestStandbyStatus(t *testing.T) {
 		return standby.StandbyState
 	}
 	if s := status(); s.Job != "idle" || !strings.HasPrefix(s.Leader, "process ") || len(s.Addrs) != 1 ||
-		(tier.IsFull() && s.Silent > time.Second) {
+		(tier.IsAlone() && s.Silent > time.Second) {
 		t.Errorf("status of the standby while the leader lives: %+v: %s", s, s)
 	}
 	first.dies()

@@ -80,7 +80,7 @@ func TestPolicyAfterManyFailures(t *testing.T) {
 	if tasks := (Policy{}).withDefaults().plan(manifest, 0, 7, nil); len(tasks) == 0 {
 		t.Error("nothing is compacted")
 	}
-	if took := time.Since(began); tier.IsFull() && took > time.Second {
+	if took := time.Since(began); tier.IsAlone() && took > time.Second {
 		t.Errorf("a plan for 1000 references took %s", took)
 	}
 }

@@ -110,7 +110,7 @@ func TestTutorialWithTheWheel(t *testing.T) {
 	doctest.Read(t, "docs/start/getting-started.md").Sections[0].Run(t, doctest.Setup{Env: in.env()})
 	took := time.Since(began)
 	t.Logf("the installation took %s, and the tutorial %s", in.took, took)
-	if tier.IsFull() && in.took+took > time.Minute {
+	if tier.IsAlone() && in.took+took > time.Minute {
 		t.Error("that is more than a minute")
 	}
 }

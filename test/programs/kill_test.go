@@ -74,7 +74,7 @@ func startUntilCommit(t *testing.T, cmd *exec.Cmd, bucket string) {
 // loses a committed row, and after each kill it reads at most two checkpoint intervals of rows
 // again.
 func TestKilled(t *testing.T) {
-	tier.Full(t)
+	tier.Alone(t)
 	flights := mustFlights(t, slice)
 	const interval = 100 * time.Millisecond
 	kills := *kills

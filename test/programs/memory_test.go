@@ -68,7 +68,7 @@ func measure(t testing.TB, cmd *exec.Cmd) (peak int64, err error) {
 // With --memory, the size of the rows in flight is limited, and not only their number. The input is
 // a small file, because its rows share a single text of a megabyte.
 func TestLargeRows(t *testing.T) {
-	tier.Full(t)
+	tier.Alone(t)
 	const rows, size, bound = 400, 1 << 20, 160
 	dir := t.TempDir()
 	writeStrings(t, filepath.Join(dir, "in.parquet"), rows, size)
@@ -159,7 +159,7 @@ func countStrings(t *testing.T, dir string, size int) (n int) {
 // A job can read more files than it may have open, even if all of them overlap in time, and its
 // memory does not grow with their number.
 func TestManyFiles(t *testing.T) {
-	tier.Full(t)
+	tier.Alone(t)
 	const descriptors, bound = 128, 400 // MiB
 	flights := mustFlights(t, slice)
 	for _, format := range []string{"parquet", "arrow", "csv", "jsonl"} {

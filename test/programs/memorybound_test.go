@@ -29,7 +29,7 @@ type boundedJob struct {
 
 // A process stays within 1.5 times its limit. If it cannot, it says why, and resumes with a higher one.
 func TestMemoryBound(t *testing.T) {
-	tier.Full(t)
+	tier.Alone(t)
 	const limit, million = 128, 1_000_000
 	const (
 		changes  = ", changes = true"
@@ -156,7 +156,7 @@ func TestClientViewsThatOutgrowTheMemoryAreSetAside(t *testing.T) {
 
 // The bound also holds for a job with dozens of operators, none of which has much state.
 func TestMemoryBoundOfManyOperators(t *testing.T) {
-	tier.Full(t)
+	tier.Alone(t)
 	const limit, facts, keys, dimensions, views = 128, 14_000, 300, 5, 3
 	keyOf := func(fact, dimension int) int { return (fact*(2*dimension+7) + fact/keys) % keys }
 	dir, script := t.TempDir(), ""

@@ -1,15 +1,17 @@
 // Command selecttests prints the go test arguments for a tier. Run it from the module root:
 //
-//	selecttests unit|integration
+//	selecttests unit|integration|alone
 //
 // For the unit tier, it prints the packages, apart from those in integrationOnly. Linking a test
 // binary takes longer than most of them run, so it also omits a package if each of its tests calls
-// tier.Integration or tier.Full unconditionally.
+// tier.Integration, tier.Full or tier.Alone unconditionally.
 //
 // For the integration tier, it prints the packages, followed by a -run flag. To avoid repeating the
 // unit tier, it selects all tests of integrationOnly, and those that reach tier.Integration or
 // tier.IsUnit in the reference graph. References are matched by name without type checking, which
 // errs on the side of selecting a test.
+//
+// With alone, it prints the same arguments for the tests that reach tier.Alone or tier.IsAlone.
 package main
 
 import (
@@ -52,8 +54,10 @@ func main() {
 		fmt.Println(unitArguments(files))
 	case "integration":
 		fmt.Println(integrationArguments(files))
+	case "alone":
+		fmt.Println(aloneArguments(files))
 	default:
-		log.Fatal("usage: selecttests unit|integration")
+		log.Fatal("usage: selecttests unit|integration|alone")
 	}
 }
 
@@ -88,41 +92,62 @@ func unitArguments(files []file) string {
 	return strings.Join(slices.Sorted(maps.Keys(packages)), " ")
 }
 
-// leavesUnitTier reports whether a statement is a call of tier.Integration or tier.Full.
+// leavesUnitTier reports whether a statement is a call that assigns a test to a higher tier.
 func leavesUnitTier(statement ast.Stmt) bool {
 	expression, ok := statement.(*ast.ExprStmt)
 	if !ok {
 		return false
 	}
 	call, ok := expression.X.(*ast.CallExpr)
-	return ok && slices.Contains([]string{"tier.Integration", "tier.Full"}, types.ExprString(call.Fun))
+	return ok && slices.Contains([]string{"tier.Integration", "tier.Full", "tier.Alone"}, types.ExprString(call.Fun))
 }
 
 func integrationArguments(files []file) string {
-	graph := users{}
-	for _, f := range files {
-		graph.addFile(f.name, f.File)
-	}
-	tests, packages := map[string]bool{}, map[string]bool{}
+	tests := testsThatReach(files, "Integration", "IsUnit")
 	for _, f := range files {
 		if !isIntegrationOnly(path.Dir(f.name)) {
 			continue
 		}
 		for _, test := range f.tests() {
-			tests[test.Name.Name], packages["./"+path.Dir(f.name)] = true, true
+			tests = append(tests, symbol{path.Dir(f.name), test.Name.Name})
 		}
 	}
-	const tier = "internal/testutil/tier"
-	for queue := []symbol{{tier, "Integration"}, {tier, "IsUnit"}}; len(queue) > 0; queue = queue[1:] {
+	return argumentsFor(tests)
+}
+
+func aloneArguments(files []file) string {
+	return argumentsFor(testsThatReach(files, "Alone", "IsAlone"))
+}
+
+// testsThatReach returns the tests that refer to one of these functions of package tier, directly or not.
+func testsThatReach(files []file, functions ...string) (tests []symbol) {
+	graph := users{}
+	for _, f := range files {
+		graph.addFile(f.name, f.File)
+	}
+	var queue []symbol
+	for _, name := range functions {
+		queue = append(queue, symbol{"internal/testutil/tier", name})
+	}
+	for ; len(queue) > 0; queue = queue[1:] {
 		s := queue[0]
 		if strings.HasPrefix(s.name, "Test") && s.name != "TestMain" {
-			tests[s.name], packages["./"+s.dir] = true, true
+			tests = append(tests, s)
 		}
 		queue = append(queue, graph[s]...)
 		delete(graph, s)
 	}
+	return tests
+}
+
+// argumentsFor returns the packages of the tests, followed by a -run flag.
+func argumentsFor(tests []symbol) string {
+	names, packages := map[string]bool{}, map[string]bool{}
+	for _, test := range tests {
+		names[test.name], packages["./"+test.dir] = true, true
+	}
 	return fmt.Sprintf("%s -run=^(%s)$", strings.Join(slices.Sorted(maps.Keys(packages)), " "),
-		strings.Join(slices.Sorted(maps.Keys(tests)), "|"))
+		strings.Join(slices.Sorted(maps.Keys(names)), "|"))
 }
 
 func parse(tree fs.FS) ([]file, error) {

@@ -21,6 +21,8 @@ func TestSelectionFollowsHelpers(t *testing.T) {
 		"e/e_test.go":                    {Data: []byte(`package e;` + tier + `func TestSome() { if slow { tier.Full(t) } }`)},
 		"f/f_test.go":                    {Data: []byte(`package f;` + tier + `func TestMain() {}; func TestSlow() { tier.Full(t) }`)},
 		"g/g_test.go":                    {Data: []byte(`package g; func FuzzBlock() {}`)},
+		"h/h_test.go":                    {Data: []byte(`package h;` + tier + `func TestAlone() { tier.Alone(t) }`)},
+		"i/i_test.go":                    {Data: []byte(`package i;` + tier + `func TestFast() { _ = tier.IsAlone() }`)},
 		"cmd/x/x_test.go":                {Data: []byte(`package x; func TestProgram() {}; func ExampleProgram() {}`)},
 		"internal/testutil/tier/tier.go": {Data: []byte(`package tier; import "testing"; func Pick() { IsUnit() }`)},
 	})
@@ -31,7 +33,10 @@ func TestSelectionFollowsHelpers(t *testing.T) {
 	if got := integrationArguments(files); got != want {
 		t.Errorf("integration tier: got %q, want %q", got, want)
 	}
-	if got, want := unitArguments(files), "./a ./c ./d ./e ./g"; got != want {
+	if got, want := unitArguments(files), "./a ./c ./d ./e ./g ./i"; got != want {
 		t.Errorf("unit tier: got %q, want %q", got, want)
+	}
+	if got, want := aloneArguments(files), "./h ./i -run=^(TestAlone|TestFast)$"; got != want {
+		t.Errorf("tests that run alone: got %q, want %q", got, want)
 	}
 }

@@ -1,11 +1,11 @@
 // Package tier assigns tests to the unit, integration and full tiers, and lets them wait for
 // conditions.
 //
-// A test belongs to the unit tier unless it calls [Integration] or [Full], or package selecttests
-// assigns its whole package to the integration tier. If it calls [Pick] or [IsUnit], it has a short
-// version in the unit tier and runs again in the integration tier. The environment variable
-// SABOT_TIER names the highest tier that may run: unit (the default), integration, or full, for
-// which all is a synonym.
+// A test belongs to the unit tier unless it calls [Integration], [Full] or [Alone], or package
+// selecttests assigns its whole package to the integration tier. If it calls [Pick] or [IsUnit], it
+// has a short version in the unit tier and runs again in the integration tier. The environment
+// variable SABOT_TIER names the highest tier that may run: unit (the default), integration, or
+// full, for which all is a synonym.
 //
 // Tiers are declared at run time, because build tags would split files by tier, hide code from vet,
 // and compile each package once per tier.
@@ -49,14 +49,23 @@ func Integration(t testing.TB) {
 	}
 }
 
-// Full marks a test or subtest that needs any other tool, is slow, or asserts elapsed time or
-// resident memory.
+// Full marks a test or subtest that needs any other tool, or is slow.
 func Full(t testing.TB) {
 	t.Helper()
 	if !IsFull() {
 		t.Skip("full tier: run make test-full, or set SABOT_TIER=full")
 	}
 }
+
+// Alone marks a test of the full tier that needs an idle machine, because it asserts elapsed time or
+// resident memory. make test-full runs the callers of Alone and [IsAlone] last, one at a time.
+func Alone(t testing.TB) {
+	t.Helper()
+	Full(t)
+}
+
+// IsAlone reports whether a test of a lower tier may assert elapsed time. See [Alone].
+func IsAlone() bool { return IsFull() }
 
 // IsUnit reports whether the unit tier is selected. A test uses it to try fewer cases there.
 func IsUnit() bool { return selected() == unit }
@@ -78,8 +87,7 @@ func Scale[T any](usual, full T) T {
 	return usual
 }
 
-// IsFull reports whether the full tier is selected. A test of a lower tier uses it to try more seeds,
-// or to add an assertion about elapsed time.
+// IsFull reports whether the full tier is selected. A test of a lower tier uses it to try more seeds.
 func IsFull() bool { return selected() == full }
 
 // Tool returns the path at which the Makefile installs a test tool. The file may not exist.

@@ -39,7 +39,7 @@ func skewedJob(opened time.Time, slowSource bool, keys, perSecond int64) *sabot.
 
 // Added workers are taken back if they cannot share the work of the saturated lanes.
 func TestScalingStopsAtABottleneck(t *testing.T) {
-	tier.Full(t) // Time is simulated, but the measured rates depend on the scheduler.
+	tier.Alone(t) // Time is simulated, but the measured rates depend on the scheduler.
 	for name, x := range map[string]struct {
 		slowSource     bool
 		keys, rate     int64
