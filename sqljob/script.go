@@ -374,55 +374,6 @@ func (s *Script) insert(src *source, insert *parser.Insert, text string, results
 	return nil
 }
 
-// addIndexes gives the views their indexes. Those with names come first, so that no generated name takes
-// one of theirs.
-func (s *Script) addIndexes(src *source, statements []parser.Statement) {
-	for _, named := range []bool{true, false} {
-		for _, statement := range statements {
-			c, ok := statement.(*parser.CreateIndex)
-			if !ok || (c.Name != nil) != named {
-				continue
-			}
-			if err := s.addIndex(src, c); err != nil {
-				src.report(s.job, c.Start, err)
-			}
-		}
-	}
-}
-
-func (s *Script) addIndex(src *source, c *parser.CreateIndex) error {
-	r, err := s.lookup(c.Table)
-	if err != nil {
-		return err
-	}
-	if !r.isMaterialized() {
-		return fmt.Errorf("%q is not a materialized view, so it cannot have an index: the job keeps its own indexes "+
-			"for joins", r.name)
-	}
-	if err := declared.CheckIndex(src.text, c); err != nil {
-		return err
-	}
-	x := &index{source: src, tree: c}
-	if c.Name == nil {
-		x.name = c.GenerateName(r.name, s.isTaken)
-	} else {
-		x.name = c.Name.Normalized()
-	}
-	if !s.isTaken(x.name) {
-		r.indexes = append(r.indexes, x)
-	} else if !c.IfNotExists {
-		return fmt.Errorf("there is already a table, view or index %q", x.name)
-	}
-	return nil
-}
-
-// isTaken reports whether a table, a view or an index has a name.
-func (s *Script) isTaken(name string) bool {
-	return slices.ContainsFunc(s.relations, func(r *relation) bool {
-		return r.name == name || slices.ContainsFunc(r.indexes, func(x *index) bool { return x.name == name })
-	})
-}
-
 // publish adds a materialized view, or the sink of a table.
 func (s *Script) publish(r *relation) {
 	s.outline().At(r.place(r.offset))

@@ -1,7 +1,9 @@
 package plan
 
 import (
+	"encoding/json"
 	"fmt"
+	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -12,6 +14,95 @@ import (
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/internal/base"
 )
+
+// ExprOp is an operation of an expression.
+type ExprOp string
+
+// The operations. Nulls follow SQL: an operation on null returns null, except that and/or are
+// three-valued and is-null always returns a bool.
+const (
+	OpCol, OpLit                                            ExprOp = "col", "lit"
+	OpAdd, OpSub, OpMul, OpDiv, OpMod, OpNeg                ExprOp = "add", "sub", "mul", "div", "mod", "neg"
+	OpEq, OpNe, OpLt, OpLe, OpGt, OpGe                      ExprOp = "eq", "ne", "lt", "le", "gt", "ge"
+	OpAnd, OpOr, OpNot, OpIsNull                            ExprOp = "and", "or", "not", "is-null"
+	OpCoalesce, OpIf, OpCast                                ExprOp = "coalesce", "if", "cast"
+	OpCall/* of Func */ ExprOp                              = "call"
+	OpTruncate/* time down to a multiple of Width */ ExprOp = "truncate"
+	OpExtract/* Part of a time, int64 */ ExprOp             = "extract"
+)
+
+// Expr is an expression over the columns of a row, as data.
+type Expr struct {
+	Op     ExprOp        `json:"op"`
+	Args   []Expr        `json:"args,omitempty"`
+	Column string        `json:"column,omitempty"` // OpCol
+	Lit    Literal       `json:"lit,omitzero"`     // OpLit
+	Type   string        `json:"type,omitempty"`   // OpCast: an Arrow type name as arrow.DataType.String prints it
+	Width  time.Duration `json:"width,omitempty"`  // OpTruncate
+	Part   string        `json:"part,omitempty"`   // OpExtract: see Extract
+	Func   string        `json:"func,omitempty"`   // OpCall: the function's name
+	Name   string        `json:"name,omitempty"`   // output name in a projection
+	Agg    *Agg          `json:"-"`                // OpAggregate
+	// KeepName stops the planner from naming a selected path after its last field.
+	KeepName bool `json:"-"`
+	Try      bool `json:"try,omitempty"` // OpCast: a value that cannot be converted becomes null
+	// KeepsTime marks a cast of a column to a timestamp type, whose result stands for the event time
+	// if the column does.
+	KeepsTime bool `json:"keeps_time,omitempty"`
+	// IsTime marks a projected expression that the source also has as its event time.
+	IsTime bool         `json:"is_time,omitempty"`
+	Path   []Identifier `json:"-"` // OpCol: the parts of Column if any is quoted; nil after binding
+}
+
+// AnyDecimal is the Type of a cast to numeric without a declared scale. The value does not change, so an
+// integer, a decimal or a literal keeps its bounds. Any other type becomes types.Numeric.
+const AnyDecimal = "decimal"
+
+// Literal is a constant. Kind determines which of the other fields holds the value. An empty Kind
+// or "null" is null.
+type Literal struct {
+	Kind  string  `json:"kind,omitempty"` // null, bool, int64, float64, decimal (Str), string, time (Int: Micros)
+	Bool  bool    `json:"bool,omitempty"`
+	Int   int64   `json:"int,omitempty"`
+	Float float64 `json:"float,omitempty"`
+	Str   string  `json:"str,omitempty"`
+	// Narrow gives an integer the type int32, which it has in SQL unless it is too large.
+	Narrow bool `json:"narrow,omitempty"`
+}
+
+// literalJSON is Literal without its methods, so that encoding does not recurse.
+type literalJSON Literal
+
+// MarshalJSON encodes floats that JSON cannot represent as text: NaN, the infinities, and -0,
+// which omitempty would drop.
+func (l Literal) MarshalJSON() ([]byte, error) {
+	f := l.Float
+	negativeZero := f == 0 && math.Signbit(f)
+	if l.Kind == "float64" && (math.IsNaN(f) || math.IsInf(f, 0) || negativeZero) {
+		l.Float, l.Str = 0, strconv.FormatFloat(f, 'g', -1, 64)
+	}
+	return json.Marshal(literalJSON(l))
+}
+
+// UnmarshalJSON decodes the result of MarshalJSON.
+func (l *Literal) UnmarshalJSON(b []byte) error {
+	if err := json.Unmarshal(b, (*literalJSON)(l)); err != nil || l.Kind != "float64" || l.Str == "" {
+		return err
+	}
+	f, err := strconv.ParseFloat(l.Str, 64)
+	if err != nil {
+		return fmt.Errorf("decode a constant: %w", err)
+	}
+	l.Float, l.Str = f, ""
+	return nil
+}
+
+// Identifier is one part of a dotted name. Unless it is quoted, it also matches a name that differs
+// only in case, if there is just one.
+type Identifier struct {
+	Name   string
+	Quoted bool
+}
 
 // Col returns the value of a column. If no column has exactly this name, it may differ in case, or
 // be the path of a nested field, such as "customer.address.country".
