@@ -10,7 +10,7 @@ import (
 )
 
 // A sink that cannot publish is not set aside like other failed results, because it would miss the
-// rows in between. It stays in the plan, and its outputs wait as those of a slow sink do. The error
+// rows in between. It stays in the plan, and its outputs wait like a slow sink's outputs. The error
 // is stored with an output, so it ends when that output is published or dropped.
 
 // FailedSinks returns the error of each sink that cannot publish. The manifest may be nil.

@@ -174,7 +174,7 @@ func brokerConfigs(ctx context.Context, admin *kadm.Client) (count int, settings
 	return len(brokers), settings
 }
 
-// ensureTopics checks the topics and their permissions. It creates the missing ones if Create is set.
+// ensureTopics checks the topics and their permissions. It creates missing topics if Create is set.
 func (s *Sink) ensureTopics(ctx context.Context) (identity connectors.Identity, err error) {
 	client, err := s.connection().dial(ctx, nil) // errors are returned
 	if err != nil {

@@ -25,7 +25,7 @@ type envelope struct {
 
 func (s *Sink) envelopeOf(rows *arrow.Schema) envelope {
 	at := func(name string) int {
-		// A mirror copies its tables as they are, whatever their columns are called.
+		// A mirror copies its tables unchanged, so no column name is special.
 		if i := rows.FieldIndices(name); len(i) > 0 && s.mirrored == nil {
 			return i[0]
 		}

@@ -40,8 +40,8 @@ type fetched struct {
 	isEmpty bool
 }
 
-// probe is reached when enough steps that began after it have yielded no rows. It is also reached with the
-// position that the method end_position has returned since. Nothing else can tell a busy input from a backlog.
+// probe is reached when enough steps that began after it have yielded no rows, or at the position that
+// the method end_position has returned since. Only that position distinguishes a busy input from a backlog.
 type probe struct {
 	number         int
 	after, missing int

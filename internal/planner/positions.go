@@ -16,7 +16,7 @@ import (
 type positionUse struct {
 	uses     bool // it breaks ties by the positions of its input
 	forwards bool // its output rows can keep them
-	assigns  bool // it can give its output rows new ones
+	assigns  bool // it can give its output rows new positions
 }
 
 func (u positionUse) offers() bool { return u.forwards || u.assigns }
@@ -63,8 +63,8 @@ func (g *Graph) trackPositions() {
 	}
 }
 
-// KeepsArrival reports whether the rows of a node that have equal event times come in a defined order: that of
-// their splits, or that in which a process function has emitted them.
+// KeepsArrival reports whether a node's rows with equal event times come in a defined order: the order
+// of their splits, or the order in which a process function has emitted them.
 func (b *Builder) KeepsArrival(n *plan.Node) bool {
 	return !b.nodes[n.ID].shuffled || b.nodes[n.ID].hasPositions
 }

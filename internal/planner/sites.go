@@ -39,7 +39,7 @@ func (g *Graph) SiteOf(call *Node) string {
 	return plan.Hash(digestOf(call.Spec), key)
 }
 
-// stepOf returns what SiteOf must know of a node, or nil if the node only passes rows on.
+// stepOf returns the part of a node that SiteOf needs, or nil if the node only forwards rows.
 func stepOf(n *plan.Node) any {
 	switch {
 	case n.Source != nil:

@@ -57,7 +57,7 @@ func (e *extreme) fields(t arrow.DataType) []arrow.Field {
 	return e.withPlace(arrow.Field{Name: "value", Type: t, Nullable: true})
 }
 
-// withPlace returns the accumulators of a value, followed by those of its place.
+// withPlace returns the accumulators of a value, followed by the accumulators of its place.
 func (e *extreme) withPlace(value ...arrow.Field) []arrow.Field {
 	fields := append(value, arrow.Field{Name: "at", Type: types.Int64})
 	if e.positioned {

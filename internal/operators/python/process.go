@@ -29,7 +29,7 @@ import (
 //	    [[key, index of the row or -1, time, error], ...],
 //	    [[key, prefix of the entries to delete], ...], [[key, name, [value] or []], ...], error of a call to repeat]
 //
-// The runner asks for udf.Entries by name or by prefix. The answer has those that exist:
+// The runner asks for udf.Entries by name or by prefix. The answer lists the entries that exist:
 //
 //	[[key, name, is prefix], ...]  ->  [[key, name, value], ...]
 //

@@ -52,7 +52,7 @@ type KeyedBatch struct {
 	// Until is base.NoTime if no timer fires after the rows. With base.EndOfTime, a key's timer fires only once.
 	Until base.Time
 	// IsRetimed is set if the rows are replayed at a later time than their own. KeyedInput.TimeColumn then gets the
-	// time of the call, whatever the function has yielded.
+	// time of the call, even if the function has yielded another time.
 	IsRetimed bool
 
 	States  []KeyState

@@ -161,7 +161,7 @@ func jsonFloat(v any) any {
 	return v
 }
 
-// timerLetter describes a failure that concerns a key at some time, such as that of a timer callback.
+// timerLetter describes a failure that has a key and a time but no row, as in a timer callback.
 func timerLetter(operator string, key map[string]any, at base.Time, reason string) deadletter.Letter {
 	return deadletter.Letter{
 		Operator: operator,

@@ -107,7 +107,7 @@ func retractions(b *batch.Batch) (n int64) {
 	return n
 }
 
-// releaseTimers fires the timers that have waited for the input, and lets later ones fire on time.
+// releaseTimers fires the timers that have waited for the input, and lets later timers fire on time.
 func (n *node) releaseTimers() error {
 	n.awaitsInput = false
 	_, err := n.tickIfDue(base.TimeOf(n.scope.meter.clock.Now()))

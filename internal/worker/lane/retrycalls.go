@@ -130,7 +130,7 @@ func (s *callSite) saveTimer(l *deadletter.Letter, key []byte, at base.Time) {
 	l.Record.Call.Time, l.Record.Call.IsTimer = &at, true
 }
 
-// restore appends the row of a failed call. That of a timer has only nulls.
+// restore appends the row of a failed call. A timer's row has only nulls.
 func (s *callSite) restore(to *batch.Builder, stored *deadletter.Record) error {
 	if stored.Call.IsTimer {
 		return s.codec.decode(to, "{}")

@@ -153,7 +153,7 @@ type activeSplit struct {
 	// results stay held until then.
 	skipsRounds bool
 
-	hasUnknownEnd bool // it is unbounded, and its reader is no connectors.EndProber
+	hasUnknownEnd bool // it is unbounded, and its reader does not implement connectors.EndProber
 
 	waits    bool                // blocked until its predecessors end
 	settled  bool                // it has ended, and its successors are known
