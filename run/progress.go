@@ -130,7 +130,7 @@ func rates(stats func() (worker.Stats, bool), show func(progressLine)) func(time
 		if !ok {
 			return
 		}
-		l := progressLine{Stats: st, in: -1, out: -1, age: now.Sub(st.Committed)}
+		l := progressLine{Stats: st, in: -1, out: -1, age: max(0, now.Sub(st.Committed))}
 		if d := now.Sub(at).Seconds(); !at.IsZero() && d > 0 {
 			l.in, l.out = float64(st.RowsIn-last.RowsIn)/d, float64(st.RowsOut-last.RowsOut)/d
 		}
