@@ -28,23 +28,27 @@ const (
 	sampleEvery  = 2 * time.Millisecond
 	watchEvery   = 20 * time.Millisecond
 	maxInterval  = 200 * time.Millisecond
+	releaseEvery = time.Minute // the pages in use come back within milliseconds
 
 	// Watch sleeps for as long as the headroom lasts at maxGrowth, so an idle process rarely wakes up.
 	maxGrowth     = 4 << 20 // bytes per millisecond
 	maxWatchPause = time.Second
 )
 
-// Guard measures the resident memory of the process. Above a threshold it pauses its callers and
-// collects garbage, and if that does not help, it fails for good. A nil Guard never fails. A Guard
-// is safe for concurrent use.
+// Guard measures the resident memory of the process. Above the limit it releases the unused pages
+// of the binary. Above a higher threshold it pauses its callers and collects garbage, and if that
+// does not help, it fails for good. A nil Guard never fails. A Guard is safe for concurrent use.
 type Guard struct {
 	limit, available int64
 	clock            clock.Clock
 	start            time.Time
 	measure          func() (resident, anonymous int64)
-	collect          func()
+	collect, release func()
 
-	mu       sync.Mutex   // held during a measurement
+	mu          sync.Mutex    // held during a measurement
+	resident    int64         // bytes, at the last measurement
+	nextRelease time.Duration // time since start before which the binary is not released again
+
 	next     atomic.Int64 // time since start at which the next measurement is due
 	headroom atomic.Int64 // bytes below the nearest threshold, at the last measurement
 	exceeded atomic.Pointer[ExceededError]
@@ -59,6 +63,7 @@ func NewGuard(limit, available int64, c clock.Clock) *Guard {
 		start:     c.Now(),
 		measure:   measure,
 		collect:   debug.FreeOSMemory,
+		release:   releaseProgram,
 	}
 }
 
@@ -91,7 +96,12 @@ func (g *Guard) Reserve(bytes int64) error {
 	if err := g.exceeded.Load(); err != nil {
 		return err
 	}
-	g.next.Store(int64(g.clock.Now().Sub(g.start) + g.interval()))
+	now := g.clock.Now().Sub(g.start)
+	if g.limit >= MinEnforced && g.resident > g.limit && now >= g.nextRelease {
+		g.release()
+		g.nextRelease = now + releaseEvery
+	}
+	g.next.Store(int64(now + g.interval()))
 	return nil
 }
 
@@ -121,6 +131,7 @@ func (g *Guard) due() bool { return int64(g.clock.Now().Sub(g.start)) >= g.next.
 // above returns an error if the process uses more than a fraction of either threshold.
 func (g *Guard) above(fraction float64, reserve int64) *ExceededError {
 	resident, anonymous := g.measure()
+	g.resident = resident
 	resident, anonymous = resident+reserve, anonymous+reserve
 	// The kernel decides how much of the binary is resident, so cap its contribution.
 	charged := min(resident, anonymous+g.limit/2)

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"testing/fstest"
 	"testing/synctest"
+	"time"
 
 	"github.com/sabot-stream/sabot/internal/base/clock"
 	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
@@ -86,4 +87,22 @@ func TestGuard(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestGuardReleasesTheBinaryAboveTheLimit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		g, releases := NewGuard(100<<20, 0, clock.Real()), 0
+		g.release = func() { releases++ }
+		for i, step := range []struct {
+			after    time.Duration
+			resident int64 // MiB
+			releases int
+		}{{0, 99, 0}, {time.Second, 101, 1}, {time.Second, 110, 1}, {releaseEvery, 99, 1}, {time.Second, 110, 2}} {
+			time.Sleep(step.after)
+			g.measure = func() (int64, int64) { return step.resident << 20, 20 << 20 }
+			if err := g.Check(); err != nil || releases != step.releases {
+				t.Fatalf("step %d: got %d releases, want %d: %v", i, releases, step.releases, err)
+			}
+		}
+	})
 }
