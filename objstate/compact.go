@@ -23,6 +23,20 @@ type Compaction struct {
 	// Target is the target size of an output in bytes. Outputs are split between two hash32 values, unless
 	// one key makes an output twice as large. If Target is 0, there is a single output.
 	Target int64
+	// Reserve, if set, is called with the bytes that are about to be allocated for large rows. The
+	// merge holds a version of such a row for each input. An error ends the compaction.
+	Reserve func(bytes int64) error
+}
+
+// reserveOutput precedes the appending of a run. The writer copies its rows, and then encodes them.
+func (m Compaction) reserveOutput(x segment.Run) error {
+	if m.Reserve == nil {
+		return nil
+	}
+	if bytes := x.Rows.Bytes(); bytes >= segment.LargeBlock {
+		return m.Reserve(2 * bytes)
+	}
+	return nil
 }
 
 // bounds returns the smallest hash range that covers all inputs.
@@ -84,9 +98,16 @@ func (m *Merges) Compact(i int, c Compaction, write func(seg []byte, o Output) e
 	}
 	w.expect = inputBytes(merge.segments, c.Inputs)
 	expiry := newTTLFilter(w.schema, c.TTLs, c.Clocks)
+	cursors := merge.cursors(w.schema)
+	for _, cursor := range cursors {
+		cursor.SetReserve(c.Reserve)
+	}
 	// Merge runs of rows, so that a block that overlaps no other input is copied without being
 	// encoded again.
-	err = segment.MergeRuns(merge.cursors(w.schema), func(x segment.Run) error {
+	err = segment.MergeRuns(cursors, func(x segment.Run) error {
+		if err := c.reserveOutput(x); err != nil {
+			return err
+		}
 		if c.Bottom {
 			return w.appendLive(x, expiry)
 		}

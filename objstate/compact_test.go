@@ -12,6 +12,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/rows/rowkey"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/objstate/segment"
@@ -263,5 +264,57 @@ func TestCompactTakesBlocksOver(t *testing.T) {
 				t.Errorf("%d of %d blocks were copied", over, below)
 			}
 		})
+	}
+}
+
+func TestCompactReservesMemoryForLargeRows(t *testing.T) {
+	const large = 2 * segment.LargeBlock
+	schema := segment.Schema{{Name: "s", Type: arrow.BinaryTypes.String}}
+	m := merging{objects: map[string][]byte{}}
+	version := func(size int) Ref {
+		rows := segment.New(schema)
+		rows.KeyBytes, rows.KeyOffsets = []byte("hashkey"), append(rows.KeyOffsets, 7)
+		rows.Ops = append(rows.Ops, segment.Put)
+		rows.Cols[0].Bytes, rows.Cols[0].Offsets = make([]byte, size), append(rows.Cols[0].Offsets, uint32(size))
+		seg, info, err := segment.Encode(nil, schema, rows, segment.Order{}, segment.Options{Codec: segment.LZ4})
+		if err != nil {
+			t.Fatal(err)
+		}
+		name := fmt.Sprint(len(m.objects))
+		m.objects[name] = seg
+		return Ref{Object: name, Length: info.Length, CRC: info.CRC, Bounds: rowkey.Range{Hi: 1 << 32}, Rows: 1}
+	}
+	refused := errors.New("out of memory")
+	for _, c := range []struct {
+		name     string
+		inputs   []Ref
+		granted  int     // the number of reservations that succeed
+		reserved []int64 // in multiples of large
+		err      error
+	}{
+		{"small rows", []Ref{version(100), version(100)}, 0, nil, nil},
+		{"each input and the output", []Ref{version(large), version(large)}, 3, []int64{1, 1, 2}, nil},
+		{"shadowed by a small row", []Ref{version(large), version(100)}, 1, []int64{1}, nil},
+		{"input refused", []Ref{version(large), version(large)}, 1, []int64{1, 1}, refused},
+		{"output refused", []Ref{version(large), version(large)}, 2, []int64{1, 1, 2}, refused},
+	} {
+		var reserved []int64
+		reserve := func(bytes int64) error {
+			if reserved = append(reserved, bytes/large); len(reserved) > c.granted {
+				return refused
+			}
+			return nil
+		}
+		wrote := false
+		err := CompactTo(m.fetch, Compaction{Inputs: c.inputs, Reserve: reserve}, func([]byte, Output) error {
+			wrote = true
+			return nil
+		})
+		if !errors.Is(err, c.err) || base.KindOf(err) != base.KindOf(c.err) {
+			t.Errorf("%s: got the error %v, want %v", c.name, err, c.err)
+		}
+		if !slices.Equal(reserved, c.reserved) || wrote != (c.err == nil) {
+			t.Errorf("%s: reserved %v, want %v; wrote an output: %t", c.name, reserved, c.reserved, wrote)
+		}
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/base/clock"
+	"github.com/sabot-stream/sabot/internal/base/memlimit"
 	"github.com/sabot-stream/sabot/internal/worker/compaction"
 	"github.com/sabot-stream/sabot/internal/worker/pack"
 	"github.com/sabot-stream/sabot/objstate"
@@ -26,6 +27,7 @@ type compactor struct {
 	clock       clock.Clock
 	log         *slog.Logger
 	memory      *objstate.Memory // nil: unbounded
+	guard       *memlimit.Guard  // may be nil
 	lanes       int
 	ttls        func(table string) []objstate.TTL
 	notify      func() // called when there is something to report
@@ -134,6 +136,8 @@ func (c *compactor) run(ctx context.Context, batch []*pb.CompactionTask) {
 		TTLs:   c.ttls,
 		Now:    func() base.Time { return base.TimeOf(c.clock.Now()) },
 		Failed: func(t *pb.CompactionTask, err error) { c.failed(ctx, t, err) },
+
+		Reserve: c.guard.Reserve,
 	}
 	if c.memory != nil {
 		share := c.memory.Limit() / int64(c.runners())
@@ -152,7 +156,7 @@ func (c *compactor) failed(ctx context.Context, t *pb.CompactionTask, err error)
 			return
 		}
 	}
-	if ctx.Err() == nil {
+	if ctx.Err() == nil && c.guard.Exceeded() == nil { // the worker reports a lack of memory itself
 		c.log.Warn("compaction failed", "table", t.Compaction.Inputs[0].Table, "error", err)
 	}
 }

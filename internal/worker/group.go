@@ -142,6 +142,7 @@ func (g *group) initReporting(manifest *pb.Manifest) {
 		clock:    cfg.Clock,
 		log:      cfg.Log,
 		memory:   memory,
+		guard:    cfg.Guard,
 		lanes:    cfg.Lanes,
 		ttls:     g.lanes.TTLs,
 		notify:   g.res.notify,

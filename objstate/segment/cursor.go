@@ -28,6 +28,14 @@ func (r *Reader) Cursor(want Schema, lo, hi uint64, runBytes int64) *Cursor {
 	return &Cursor{r: r, lo: lo, hi: hi, from: q.from, to: q.to, requests: q, want: want, dec: new(Decoder)}
 }
 
+// LargeBlock is the size in bytes from which a block is worth a check of the available memory. Only
+// a large row makes a block this large.
+const LargeBlock = 1 << 20
+
+// SetReserve makes the cursor call reserve before it decodes a large block, with the bytes that it
+// is about to allocate. An error of reserve ends the read.
+func (c *Cursor) SetReserve(reserve func(bytes int64) error) { c.dec.reserve = reserve }
+
 // Requests iterates over the byte ranges that a Cursor reads.
 type Requests struct {
 	blocks   []BlockInfo

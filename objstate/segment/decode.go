@@ -3,6 +3,7 @@ package segment
 import (
 	"encoding/binary"
 	"hash/crc32"
+	"math"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	flatbuffers "github.com/google/flatbuffers/go"
@@ -19,6 +20,8 @@ type Decoder struct {
 	keys   Keys
 	picked Rows   // result of Pick
 	schema Schema // schema of the block opened by Seek
+
+	reserve func(bytes int64) error // see Cursor.SetReserve
 }
 
 // Decode decodes block i of r from its encoded bytes b. The rows may alias b, and are valid until
@@ -28,6 +31,13 @@ func (d *Decoder) Decode(r *Reader, i int, b []byte) (rows *Rows, err error) {
 	x, err := d.open(r, i, b)
 	if err != nil {
 		return nil, err
+	}
+	if d.reserve != nil {
+		if growth := x.growth(); growth+int64(len(b)) >= LargeBlock {
+			if err := d.reserve(max(1, growth)); err != nil {
+				return nil, err
+			}
+		}
 	}
 	x.all(r.schema)
 	if x.err != nil {
@@ -85,6 +95,22 @@ type blockDecoder struct {
 	taken   int                  // number of buffers consumed
 	partial bool                 // decompress only the ranges that are read
 	err     error
+}
+
+// growth returns the bytes that decompressing the remaining buffers will allocate. It consumes no
+// buffer, and leaves it to next to report a damaged one.
+func (x blockDecoder) growth() (bytes int64) {
+	for x.codec != None && x.left > 0 && x.err == nil {
+		raw, tmp := x.raw()
+		if len(raw) == 0 {
+			continue
+		}
+		size, _, err := declaredSize(raw)
+		if err == nil && size != math.MaxUint64 && size > uint64(cap(*tmp)) {
+			bytes += int64(size)
+		}
+	}
+	return bytes
 }
 
 // next returns the next buffer, decompressed.

@@ -37,6 +37,8 @@ type Runner struct {
 	Now    func() base.Time                  // the worker's clock
 	Output int64                             // target output size [64 MiB]
 	Limit  int64                             // memory for one task in bytes; 0: no limit
+	// Reserve is objstate.Compaction.Reserve, because large rows can exceed Limit. May be nil.
+	Reserve func(bytes int64) error
 }
 
 // Result is the outcome of a task.
@@ -139,9 +141,10 @@ func (b *batch) run(i int, t *pb.CompactionTask) (*Result, error) {
 	// Work on a copy, because outputs are appended here and AddTo renumbers the references.
 	d := &Result{Task: proto.CloneOf(t.Compaction), Inputs: t.Objects, asked: t}
 	m := objstate.Compaction{
-		Inputs: Inputs(t),
-		Bottom: d.Task.Bottom,
-		Target: b.target(),
+		Inputs:  Inputs(t),
+		Bottom:  d.Task.Bottom,
+		Target:  b.target(),
+		Reserve: b.Reserve,
 	}
 	wide := widest(d.Task.Inputs)
 	// Expire by the committed watermark. The lanes may be ahead of it, but a restart rewinds them,
