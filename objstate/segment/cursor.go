@@ -33,7 +33,7 @@ func (r *Reader) Cursor(want Schema, lo, hi uint64, runBytes int64) *Cursor {
 const LargeBlock = 1 << 20
 
 // SetReserve makes the cursor call reserve before it decodes a large block, with the bytes that it
-// is about to allocate. An error of reserve ends the read.
+// is about to allocate, but at least 1. An error of reserve ends the read.
 func (c *Cursor) SetReserve(reserve func(bytes int64) error) { c.dec.reserve = reserve }
 
 // Requests iterates over the byte ranges that a Cursor reads.

@@ -34,7 +34,7 @@ func (d *Decoder) Decode(r *Reader, i int, b []byte) (rows *Rows, err error) {
 	}
 	if d.reserve != nil {
 		if growth := x.growth(); growth+int64(len(b)) >= LargeBlock {
-			if err := d.reserve(max(1, growth)); err != nil {
+			if err := d.reserve(max(1, growth)); err != nil { // with 0, the guard may skip its measurement
 				return nil, err
 			}
 		}
