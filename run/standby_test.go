@@ -5,9 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
-	"net"
 	"os"
 	"path/filepath"
 	"strings"
@@ -31,6 +29,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/storage/lease"
 	"github.com/sabot-stream/sabot/internal/testutil/fault"
 	"github.com/sabot-stream/sabot/internal/testutil/freeport"
+	"github.com/sabot-stream/sabot/internal/testutil/proxy"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/mem"
@@ -130,9 +129,9 @@ func TestStandbyTakesOverWhenThePortCloses(t *testing.T) {
 	defer goleak.VerifyNone(t)
 	all := fault.Wrap(shared{mem.New()}, nil)
 	listen := freeport.Must(t)
-	port, closePort := forward(t, listen)
-	defer closePort()
-	first := startWatcher(t, all, time.Hour, jobcmd.Coordinator{Listen: listen, Advertise: []string{port}})
+	port := proxy.To(t, listen, nil)
+	defer port.Close() // before the check for leaks
+	first := startWatcher(t, all, time.Hour, jobcmd.Coordinator{Listen: listen, Advertise: []string{port.Addr}})
 	first.says(leads)
 	tier.Wait(t, "the leader's address", func() bool {
 		leader, err := lease.Leader(t.Context(), all, "idle", time.Now())
@@ -140,47 +139,12 @@ func TestStandbyTakesOverWhenThePortCloses(t *testing.T) {
 	})
 	second := startWatcher(t, all, time.Hour, jobcmd.Coordinator{})
 	second.says("Waiting: the job is being run by")
-	closePort()
+	// A coordinator that is merely canceled first answers that it no longer leads, and a standby
+	// that hears this rightly waits for the lease.
+	port.Close()
 	first.dies()
 	second.says(leads)
 	second.ends()
-}
-
-// forward passes the connections of a new port on to an address. closePort closes the port and its
-// connections, as a crash does. A coordinator that is merely canceled first answers that it no
-// longer leads, and a standby that hears this rightly waits for the lease.
-func forward(t *testing.T, to string) (addr string, closePort func()) {
-	listener, err := net.Listen("tcp", freeport.Must(t))
-	if err != nil {
-		t.Fatal(err)
-	}
-	ctx, cancel := context.WithCancel(t.Context())
-	var running sync.WaitGroup
-	pipe := func(dst, src net.Conn) {
-		defer context.AfterFunc(ctx, func() { _ = src.Close() })()
-		_, _ = io.Copy(dst, src) // until either end closes
-		_ = dst.Close()
-	}
-	running.Go(func() {
-		for {
-			client, err := listener.Accept()
-			if err != nil {
-				return
-			}
-			server, err := net.Dial("tcp", to)
-			if err != nil {
-				_ = client.Close()
-				continue
-			}
-			running.Go(func() { pipe(client, server) })
-			running.Go(func() { pipe(server, client) })
-		}
-	})
-	return listener.Addr().String(), func() {
-		_ = listener.Close()
-		cancel()
-		running.Wait()
-	}
 }
 
 // A standby asks the leader directly whether it is alive, without writing to the bucket. When the

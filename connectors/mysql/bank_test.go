@@ -3,9 +3,7 @@ package mysql_test
 import (
 	"context"
 	"fmt"
-	"io"
 	"math/rand/v2"
-	"net"
 	"os"
 	"path/filepath"
 	"strings"
@@ -21,6 +19,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors/conntest"
 	"github.com/sabot-stream/sabot/connectors/mysql"
 	"github.com/sabot-stream/sabot/internal/testutil/mysqltest"
+	"github.com/sabot-stream/sabot/internal/testutil/proxy"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
@@ -179,28 +178,6 @@ func (f totalsFile) Publish(_ context.Context, out connectors.Output) error {
 	return err
 }
 
-// endpoint forwards connections to the server that is the primary at that time.
-func endpoint(t *testing.T, primary *atomic.Pointer[mysqltest.Server]) string {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	must(t, err)
-	t.Cleanup(func() { l.Close() })
-	forward := func(to, from net.Conn) {
-		_, _ = io.Copy(to, from) // until either side is killed
-		to.Close()
-	}
-	go func() {
-		for client, err := l.Accept(); err == nil; client, err = l.Accept() {
-			if server, err := net.Dial("tcp", primary.Load().Addr); err != nil {
-				client.Close()
-			} else {
-				go forward(client, server)
-				go forward(server, client)
-			}
-		}
-	}()
-	return l.Addr().String()
-}
-
 // A job never publishes a wrong total, although it is killed and a replica takes over under it. A
 // reader that has seen transactions which the replica lacks stops, and one that was copying starts
 // over.
@@ -211,7 +188,8 @@ func TestTransfersThroughKillsAndFailover(t *testing.T) {
 		var primary atomic.Pointer[mysqltest.Server]
 		primary.Store(first)
 		db := first.Database(t)
-		db.URL = "mysql://root@" + endpoint(t, &primary) + "/" + db.Name
+		endpoint := proxy.Route(t, func() string { return primary.Load().Addr }, nil)
+		db.URL = "mysql://root@" + endpoint.Addr + "/" + db.Name
 		promoted := second.Session(t, db.Name)
 		promoted.URL = db.URL
 		openBank(db)

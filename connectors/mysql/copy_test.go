@@ -3,7 +3,6 @@ package mysql_test
 import (
 	"fmt"
 	"io"
-	"net"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -13,6 +12,7 @@ import (
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/connectors/mysql"
 	"github.com/sabot-stream/sabot/internal/testutil/mysqltest"
+	"github.com/sabot-stream/sabot/internal/testutil/proxy"
 	"github.com/sabot-stream/sabot/run"
 )
 
@@ -188,33 +188,11 @@ func TestXAIsReadAgain(t *testing.T) {
 
 // throttle returns the address of a proxy that passes a server's answers at a fixed rate for each connection.
 func throttle(t testing.TB, server string, bytesPerSecond int) string {
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	must(t, err)
-	t.Cleanup(func() { listener.Close() })
-	serve := func(client net.Conn) {
-		defer client.Close()
-		upstream, err := net.Dial("tcp", server)
-		if err != nil {
-			return
-		}
-		go func() {
-			_, _ = io.Copy(upstream, client) // either end may close
-			upstream.Close()
-		}()
-		for buffer := make([]byte, 256<<10); ; {
-			n, err := upstream.Read(buffer)
-			time.Sleep(time.Duration(n) * time.Second / time.Duration(bytesPerSecond))
-			if _, failure := client.Write(buffer[:n]); err != nil || failure != nil {
-				return
-			}
-		}
-	}
-	go func() {
-		for client, err := listener.Accept(); err == nil; client, err = listener.Accept() {
-			go serve(client)
-		}
-	}()
-	return listener.Addr().String()
+	return proxy.To(t, server, func(requests, answers io.Reader) (io.Reader, io.Reader) {
+		return requests, proxy.Tap(answers, func(b []byte) {
+			time.Sleep(time.Duration(len(b)) * time.Second / time.Duration(bytesPerSecond))
+		})
+	}).Addr
 }
 
 // The first copy of one table, from a server that sends 10 MB/s on each connection. The metrics are the speedups

@@ -21,48 +21,9 @@ import (
 	"github.com/sabot-stream/sabot/internal/base/clock"
 	"github.com/sabot-stream/sabot/internal/control"
 	controlpb "github.com/sabot-stream/sabot/internal/control/pb"
+	"github.com/sabot-stream/sabot/internal/testutil/proxy"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
-
-// proxy forwards connections to a server and counts the bytes sent to it.
-func proxy(t *testing.T, to string) (addr string, sent *atomic.Int64) {
-	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = l.Close() })
-	sent = new(atomic.Int64)
-	go func() {
-		for {
-			in, err := l.Accept()
-			if err != nil {
-				return
-			}
-			out, err := net.Dial("tcp", to)
-			if err != nil {
-				_ = in.Close()
-				continue
-			}
-			go func() {
-				_, _ = io.Copy(out, io.TeeReader(in, counter{sent})) // ends with the connection
-				_ = out.Close()
-			}()
-			go func() {
-				_, _ = io.Copy(in, out)
-				_ = in.Close()
-			}()
-		}
-	}()
-	return l.Addr().String(), sent
-}
-
-type counter struct{ n *atomic.Int64 }
-
-func (c counter) Write(p []byte) (int, error) {
-	c.n.Add(int64(len(p)))
-	return len(p), nil
-}
 
 // fixedRequest is a codec that sends the same bytes for every request. Encoding 512 MiB would take so long
 // on a busy machine that the connection's keepalive would expire.
@@ -86,8 +47,11 @@ func TestLargeRequestsAreNotRead(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := serve(t, c.server)
-			addr, sent := proxy(t, r.addr)
-			client, err := control.Dial(addr, control.Security{})
+			var sent atomic.Int64
+			counted := proxy.To(t, r.addr, func(requests, answers io.Reader) (io.Reader, io.Reader) {
+				return proxy.Tap(requests, func(b []byte) { sent.Add(int64(len(b))) }), answers
+			})
+			client, err := control.Dial(counted.Addr, control.Security{})
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -1,12 +1,9 @@
 package systems
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"io"
-	"math"
-	"net"
 	"net/url"
 	"strings"
 	"sync"
@@ -21,6 +18,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/base/clock"
 	"github.com/sabot-stream/sabot/internal/sql/session"
 	"github.com/sabot-stream/sabot/internal/testutil/fault"
+	"github.com/sabot-stream/sabot/internal/testutil/proxy"
 	"github.com/sabot-stream/sabot/internal/testutil/servertest"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/objstore/mem"
@@ -58,31 +56,26 @@ func stallingProxy(t *testing.T, database string, limit *atomic.Int64) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { listener.Close() })
-	forward := func(client net.Conn) {
-		defer client.Close()
-		server, err := net.Dial("tcp", u.Host)
-		if err != nil {
-			return // the job sees a closed connection
+	stalling := proxy.To(t, u.Host, func(requests, answers io.Reader) (io.Reader, io.Reader) {
+		if n := limit.Load(); n > 0 {
+			answers = &stallingReader{io.LimitedReader{R: answers, N: n}, t.Context().Done()}
 		}
-		defer server.Close()
-		go func() {
-			if _, err := io.CopyN(client, server, cmp.Or(limit.Load(), math.MaxInt64)); err != nil {
-				client.Close()
-			}
-		}()
-		_, _ = io.Copy(server, client) // until either side has closed
+		return requests, answers
+	})
+	return strings.Replace(database, u.Host, stalling.Addr, 1)
+}
+
+// stallingReader blocks at its limit until done is closed.
+type stallingReader struct {
+	io.LimitedReader
+	done <-chan struct{}
+}
+
+func (r *stallingReader) Read(b []byte) (int, error) {
+	if r.N == 0 {
+		<-r.done
 	}
-	go func() {
-		for client, err := listener.Accept(); err == nil; client, err = listener.Accept() {
-			go forward(client)
-		}
-	}()
-	return strings.Replace(database, u.Host, listener.Addr().String(), 1)
+	return r.LimitedReader.Read(b)
 }
 
 func TestTransactionThatOutlastsAnInvocation(t *testing.T) {

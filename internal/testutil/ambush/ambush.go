@@ -4,11 +4,12 @@ package ambush
 import (
 	"bytes"
 	"io"
-	"net"
 	"net/url"
 	"sync"
 	"sync/atomic"
 	"testing"
+
+	"github.com/sabot-stream/sabot/internal/testutil/proxy"
 )
 
 // Proxy forwards unencrypted connections. It holds back the first request with a given text until an
@@ -32,59 +33,30 @@ func New(t testing.TB, server, trigger string, action func()) *Proxy {
 	if err != nil {
 		t.Fatal(err)
 	}
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { listener.Close() })
-	address := u.Host
-	u.Host = listener.Addr().String()
-	p := &Proxy{URL: u.String(), trigger: []byte(trigger), action: action}
-	go func() {
-		for {
-			client, err := listener.Accept()
-			if err != nil {
-				return
-			}
-			go p.serve(client, address)
-		}
-	}()
+	p := &Proxy{trigger: []byte(trigger), action: action}
+	u.Host = proxy.To(t, u.Host, p.watch).Addr
+	p.URL = u.String()
 	return p
 }
 
-// tap is a writer that only looks at the bytes.
-type tap func([]byte)
-
-func (f tap) Write(b []byte) (int, error) {
-	f(b)
-	return len(b), nil
-}
-
-func (p *Proxy) serve(client net.Conn, address string) {
-	defer client.Close()
-	server, err := net.Dial("tcp", address)
-	if err != nil {
-		return
-	}
-	defer server.Close()
+// watch is the filter of one connection.
+func (p *Proxy) watch(requests, answers io.Reader) (io.Reader, io.Reader) {
 	var isAmbushed atomic.Bool
-	go func() {
-		defer client.Close()
-		_, _ = io.Copy(client, io.TeeReader(server, tap(func(b []byte) { // it ends with either connection
-			if isAmbushed.Load() {
-				p.mu.Lock()
-				defer p.mu.Unlock()
-				p.answers = append(p.answers, b...)
-				p.isAnswered.Store(true)
-			}
-		})))
-	}()
-	_, _ = io.Copy(server, io.TeeReader(client, tap(func(b []byte) { // likewise
+	holdBack := func(b []byte) {
 		if bytes.Contains(b, p.trigger) && p.hasActed.CompareAndSwap(false, true) {
 			p.action()
 			isAmbushed.Store(true)
 		}
-	})))
+	}
+	record := func(b []byte) {
+		if isAmbushed.Load() {
+			p.mu.Lock()
+			defer p.mu.Unlock()
+			p.answers = append(p.answers, b...)
+			p.isAnswered.Store(true)
+		}
+	}
+	return proxy.Tap(requests, holdBack), proxy.Tap(answers, record)
 }
 
 // IsAnswered reports whether the server has begun to answer the request that was held back.

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"math/rand/v2"
-	"net"
 	"net/url"
 	"slices"
 	"strings"
@@ -19,6 +18,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/cli/verification"
 	"github.com/sabot-stream/sabot/internal/control/mirrors"
 	"github.com/sabot-stream/sabot/internal/control/verify"
+	"github.com/sabot-stream/sabot/internal/testutil/proxy"
 	"github.com/sabot-stream/sabot/internal/testutil/runtest"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/run"
@@ -336,35 +336,11 @@ func countBytes(t *testing.T, address string, total *atomic.Int64) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { listener.Close() })
-	forward := func(to, from net.Conn) {
-		defer to.Close()
-		_, _ = io.Copy(countingWriter{to, total}, from) // either side may hang up
-	}
-	go func(server string) {
-		for client, err := listener.Accept(); err == nil; client, err = listener.Accept() {
-			if conn, err := net.Dial("tcp", server); err == nil {
-				go forward(conn, client)
-				go forward(client, conn)
-			}
-		}
-	}(u.Host)
-	u.Host = listener.Addr().String()
+	count := func(b []byte) { total.Add(int64(len(b))) }
+	u.Host = proxy.To(t, u.Host, func(requests, answers io.Reader) (io.Reader, io.Reader) {
+		return proxy.Tap(requests, count), proxy.Tap(answers, count)
+	}).Addr
 	return u.String()
-}
-
-type countingWriter struct {
-	io.Writer
-	total *atomic.Int64
-}
-
-func (w countingWriter) Write(p []byte) (int, error) {
-	w.total.Add(int64(len(p)))
-	return w.Writer.Write(p)
 }
 
 // Finding and repairing one row takes less than 1 % of the traffic with the source that the copy
