@@ -93,7 +93,7 @@ func (e clientEdit) undoFailedBuilds(intent Intent, last *pb.Manifest) (_ client
 	}
 	causes := map[string]*pb.Rejection{} // by view
 	for _, r := range intent.Rejections {
-		for _, n := range resultsFailedBy(e.stored, last, r) {
+		for _, n := range buildsFailedBy(e.stored, last, r) {
 			if n.View != nil && clientview.Progress(last, e.stored, n.View.Name) != "" {
 				causes[n.View.Name] = cmp.Or(causes[n.View.Name], r)
 			}
@@ -121,6 +121,16 @@ func (e clientEdit) undoFailedBuilds(intent Intent, last *pb.Manifest) (_ client
 		found = true
 	}
 	return e, found
+}
+
+// buildsFailedBy returns the results whose statements a rejection fails. The rows of a view are right even if its
+// index fails, so the results that other statements are building from these rows go on.
+func buildsFailedBy(p *plan.Plan, last *pb.Manifest, r *pb.Rejection) []*plan.Node {
+	if n := p.Node(r.Operator); n != nil && n.Index != nil {
+		_, view := p.IndexInputs(n)
+		return []*plan.Node{view}
+	}
+	return resultsFailedBy(p, last, r)
 }
 
 // revert restores the statements from before a request, and replaces its outcome with a refusal.

@@ -1,15 +1,18 @@
 package clientviews
 
 import (
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
+	"github.com/sabot-stream/sabot/run"
 )
 
 func TestFirstBuildFailsOnASingleRow(t *testing.T) {
@@ -168,4 +171,64 @@ func TestStatementsOfADump(t *testing.T) {
 	c.says("GRANT SELECT ON TABLE shop.v TO reader", "warning: no privileges were granted")
 	c.says("REVOKE ALL ON TABLE shop.v FROM reader", "error 0A000")
 	c.want("select * from shop.v order by who desc limit 2", "bob,20 ann,40")
+}
+
+// A view is built from the rows of another view if it reads that view, or has the same query.
+func TestFailedIndexSparesOtherStatements(t *testing.T) {
+	tier.Integration(t)
+	const query = "select id, min(who) as who from orders group by 1"
+	const create, index = "create or replace materialized view shop.v as ", "create unique index on shop.v (who)"
+	const both = "begin;" + create + query + ";" + index + "; commit"
+	for name, c := range map[string]struct{ earlier, failing, other, views, rows string }{
+		"same query":                {query, index, query, "other pages v", "3"},
+		"reader":                    {query, index, "table v", "other pages v", "3"},
+		"same query as a new view":  {"", both, query, "other pages", "3"},
+		"reader of a new view":      {"", both, "table v", "pages", ""},
+		"same query as a successor": {query + " having id = 1", both, query, "other pages v", "3"},
+		"reader of a successor":     {query + " having id = 1", both, "table v", "other pages v", "1"},
+	} {
+		for _, isOneEdit := range []bool{true, false} {
+			t.Run(fmt.Sprint(name, ", in one edit: ", isOneEdit), func(t *testing.T) {
+				s := newShop(t, takesViews+"create materialized view pages as table clicks;")
+				s.mustRunOnce()
+				client := s.connect()
+				if c.earlier != "" {
+					client.says(create+c.earlier, "the statement is stored")
+					s.mustRunOnce()
+				}
+				client.says(c.failing, "the statement is stored")
+				if !isOneEdit {
+					s.crashAfterEdit()
+				}
+				client.says("create materialized view shop.other as "+c.other, "the statement is stored")
+				s.mustRunOnce()
+				client.do("reset max_staleness")
+				client.hasViews(c.views)
+				if c.rows != "" {
+					client.want("select count(*) from shop.other", c.rows)
+				}
+				if n := strings.Count(s.manifest().Instance.String(), "is duplicated"); n != 1 {
+					t.Errorf("%d statements have failed for the index, want 1", n)
+				}
+			})
+		}
+	}
+}
+
+// crashAfterEdit runs the job until it has applied the pending statements, and before it builds their views.
+func (s *shop) crashAfterEdit() {
+	s.Helper()
+	abort, before := make(chan struct{}), s.manifest().Instance.GetLastRequest()
+	crash := sync.OnceFunc(func() { close(abort) })
+	err := s.run(s.Context(), func(o *run.Options) {
+		o.Abort = abort
+		o.Store = onPut{s.store.Bucket, func() {
+			if s.manifest().Instance.GetLastRequest() > before {
+				crash()
+			}
+		}}
+	})
+	if !errors.Is(err, run.ErrAborted) {
+		s.Fatalf("the job has ended with %v, want a crash", err)
+	}
 }
