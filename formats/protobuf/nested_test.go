@@ -1,6 +1,7 @@
 package protobuf
 
 import (
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -28,10 +29,21 @@ func must(t testing.TB, err error) {
 	}
 }
 
+// unmarshal returns an error where the library panics: on a map entry that repeats its key with
+// another wire type.
+func unmarshal(options proto.UnmarshalOptions, b []byte, m proto.Message) (err error) {
+	defer func() {
+		if p := recover(); p != nil {
+			err = fmt.Errorf("cannot parse invalid wire-format data: %v", p)
+		}
+	}()
+	return options.Unmarshal(b, m)
+}
+
 // rewritten passes a message through the Protobuf library. It returns nil for an invalid message.
 func rewritten(f Format, message []byte) []byte {
 	m := dynamicpb.NewMessage(f.Type)
-	if (proto.UnmarshalOptions{DiscardUnknown: true}).Unmarshal(message, m) != nil {
+	if unmarshal(proto.UnmarshalOptions{DiscardUnknown: true}, message, m) != nil {
 		return nil
 	}
 	out, _ := proto.Marshal(m)
@@ -157,6 +169,7 @@ func FuzzNested(f *testing.F) {
 	f.Add([]byte("\x1a\x06\x08\x00\x12\x02\x08\x01\x1a\x02\x08\x01\x1a\x00"))
 	f.Add([]byte("\x2a\x02\x10\x01\x2a\x02\x10\x02\x32\x00\x22\x00\x08\x01"))
 	f.Add([]byte("\x12\x01\xff"))
+	f.Add([]byte("\x1a\x06\x08\x00\x0a\x02\x08\x00"))
 	format, schema := events(f)
 	f.Fuzz(func(t *testing.T, m []byte) {
 		got := nestedtest.Decode(t, format, schema, append([]byte{}, m...))

@@ -346,7 +346,7 @@ func FuzzDecode(f *testing.F) {
 			t.Fatal(err)
 		}
 		standard := dynamicpb.NewMessage(order)
-		if problem := proto.Unmarshal(m, standard); problem != nil {
+		if problem := protobuf.Unmarshal(proto.UnmarshalOptions{}, m, standard); problem != nil {
 			return // it may be in a field that we skip
 		}
 		if err != nil {

@@ -1,0 +1,3 @@
+package protobuf
+
+var Unmarshal = unmarshal
