@@ -2,6 +2,7 @@ package protobuf
 
 import (
 	"encoding/binary"
+	"fmt"
 	"slices"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -186,7 +187,7 @@ func (p *plan) jsonReader(f protoreflect.FieldDescriptor, c *formats.Column, ele
 			buf = part.append(buf, f.Number())
 		}
 		m := dynamicpb.NewMessage(f.ContainingMessage())
-		if err := options.Unmarshal(buf, m); err != nil {
+		if err := unmarshal(options, buf, m); err != nil {
 			return invalid("%v", err)
 		}
 		t.limit = p.budget.left(to)
@@ -207,6 +208,17 @@ func (p *plan) jsonReader(f protoreflect.FieldDescriptor, c *formats.Column, ele
 		}
 		return formats.AppendText(to, c, buf)
 	}
+}
+
+// unmarshal returns an error where the library panics: on a map entry that repeats its key with
+// another wire type.
+func unmarshal(options proto.UnmarshalOptions, b []byte, m proto.Message) (err error) {
+	defer func() {
+		if p := recover(); p != nil {
+			err = fmt.Errorf("cannot parse invalid wire-format data: %v", p)
+		}
+	}()
+	return options.Unmarshal(b, m)
 }
 
 // append encodes the occurrence as a field.

@@ -1,7 +1,6 @@
 package protobuf
 
 import (
-	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -27,17 +26,6 @@ func must(t testing.TB, err error) {
 	if err != nil {
 		t.Fatal(err)
 	}
-}
-
-// unmarshal returns an error where the library panics: on a map entry that repeats its key with
-// another wire type.
-func unmarshal(options proto.UnmarshalOptions, b []byte, m proto.Message) (err error) {
-	defer func() {
-		if p := recover(); p != nil {
-			err = fmt.Errorf("cannot parse invalid wire-format data: %v", p)
-		}
-	}()
-	return options.Unmarshal(b, m)
 }
 
 // rewritten passes a message through the Protobuf library. It returns nil for an invalid message.
@@ -160,6 +148,17 @@ func TestExcessiveDepth(t *testing.T) {
 	}
 	nestedtest.Equal(t, nestedtest.Decode(t, f, schema, deep, []byte{}),
 		[]string{`{"pay":null,"ids":[],"by":{},"extra":null,"next":null,"any":[]}`})
+}
+
+func TestMapEntryWithKeysOfTwoWireTypesIsABadRecord(t *testing.T) {
+	f, _ := events(t)
+	const entry = "\x1a\x06\x08\x00\x0a\x02\x08\x00"
+	for column, message := range map[string]string{"by": entry, "next": "\x2a\x08" + entry} {
+		schema := nestedtest.Row(column, "jsonb", "{}").Schema()
+		if rows := nestedtest.Decode(t, f, schema, []byte(message), []byte{}); len(rows) != 1 {
+			t.Errorf("%s: got %q, want only the row of the empty message", column, rows)
+		}
+	}
 }
 
 // A message has the same values as its normal form, in which the library has merged repeated
