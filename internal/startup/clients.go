@@ -124,7 +124,7 @@ func (e clientEdit) undoFailedBuilds(intent Intent, last *pb.Manifest) (_ client
 }
 
 // buildsFailedBy returns the results whose statements a rejection fails. The rows of a view are right even if its
-// index fails, so the results that other statements are building from these rows go on.
+// index fails, so the results that other statements are building from these rows continue.
 func buildsFailedBy(p *plan.Plan, last *pb.Manifest, r *pb.Rejection) []*plan.Node {
 	if n := p.Node(r.Operator); n != nil && n.Index != nil {
 		_, view := p.IndexInputs(n)
