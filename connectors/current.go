@@ -1,5 +1,11 @@
 package connectors
 
+import "errors"
+
+// ErrGaveWay is wrapped by the error of a read that has ended because the database needed its table for
+// something else, such as a migration. The same read may succeed later.
+var ErrGaveWay = errors.New("the read has given way to another session of the database")
+
 // Queryable is a Source that a one-off query can read. Only a job can read other sources.
 type Queryable interface {
 	// Current returns the source as it must be configured to deliver the rows that its input has

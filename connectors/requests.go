@@ -121,6 +121,14 @@ type OpenRequest struct {
 	// chunk.
 	Dictionaries bool
 	SharedClient SharedClientFunc
+	// Statement is nil unless a one-off query reads the source. Its values are common to all readers of that
+	// statement, and are closed when the statement ends. A database must read all of its tables in one
+	// snapshot, which it keeps there, or fail.
+	Statement SharedClientFunc
+	// Keys, unless it is nil, selects the rows that a one-off query needs. It has the leading columns of the
+	// table's key, with the types in Described, and distinct rows without nulls. The reader may return
+	// further rows, but none twice. The caller releases it after it has closed the reader.
+	Keys arrow.RecordBatch
 }
 
 // Bounds returns values of a column's type in OpenRequest.Schema, between which all of its non-null values lie,
