@@ -1,6 +1,7 @@
 package connectors
 
 import (
+	"context"
 	"errors"
 	"io"
 	"slices"
@@ -81,4 +82,36 @@ func (v *SharedClients) Close() error {
 		errs = append(errs, client.Close())
 	}
 	return errors.Join(errs...)
+}
+
+type processKey struct{}
+
+// WithProcessClients returns a context whose connectors share clients across all sources, sinks and
+// commands, until end is called. If ctx has such clients already, it keeps them, and end does nothing.
+func WithProcessClients(ctx context.Context) (_ context.Context, end func()) {
+	if clients, ok := ctx.Value(processKey{}).(*SharedClients); ok && !clients.isClosed() {
+		return ctx, func() {}
+	}
+	clients := &SharedClients{}
+	return context.WithValue(ctx, processKey{}, clients), func() {
+		_ = clients.Close() // They hold only idle connections.
+	}
+}
+
+// ProcessClient is like a SharedClientFunc whose cache is common to the whole process. The key must
+// begin with the name of the connector. It reports false if ctx has no such cache, if the cache has been
+// closed, or if open fails. The caller then opens a client of its own.
+func ProcessClient(ctx context.Context, key string, open func() (io.Closer, error)) (io.Closer, bool) {
+	clients, ok := ctx.Value(processKey{}).(*SharedClients)
+	if !ok {
+		return nil, false
+	}
+	client, err := clients.get(clientKey{name: key}, open)
+	return client, err == nil
+}
+
+func (v *SharedClients) isClosed() bool {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return v.closed
 }

@@ -65,7 +65,9 @@ func executePreview(ctx context.Context, f preflight.PreviewFlags, o Options, st
 	if err != nil {
 		return err
 	}
-	ctx = dryrun.With(o.withBuckets(ctx), nil)
+	ctx, end := o.forConnectors(ctx)
+	defer end()
+	ctx = dryrun.With(ctx, nil)
 	var described *startup.Input
 	err = preflight.Within(ctx, f.Timeout, func(ctx context.Context) (err error) {
 		described, err = startup.DescribeNew(ctx, env, o.intent())
@@ -131,7 +133,9 @@ func checkJob(ctx context.Context, report *preflight.Report, job *sabot.Job, o O
 	c := &checker{env: env, intent: o.intent(), plans: o.Plans, paths: checkpoint.NewPaths(env.Job.Outline.Job),
 		plan: env.Job.Outline, report: report, inputs: map[string]preflight.Input{}}
 	c.intent.Invocation = isInvocation
-	c.checkAll(o.withBuckets(ctx))
+	ctx, end := o.forConnectors(ctx)
+	defer end()
+	c.checkAll(ctx)
 }
 
 func (c *checker) section(n *plan.Node) *preflight.Section {

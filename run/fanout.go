@@ -36,5 +36,7 @@ func Task(ctx context.Context, job *sabot.Job, o Options, payload []byte) (reply
 	if err := o.defaults(); err != nil {
 		return nil, err
 	}
-	return node.Task{Process: o.process(job), Execution: o.execution()}.Run(o.withBuckets(ctx), payload)
+	ctx, end := o.forConnectors(ctx)
+	defer end()
+	return node.Task{Process: o.process(job), Execution: o.execution()}.Run(ctx, payload)
 }

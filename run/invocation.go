@@ -44,6 +44,8 @@ func Invoke(ctx context.Context, job *sabot.Job, o Options) (Result, error) {
 	if err := o.defaults(); err != nil {
 		return Result{}, err
 	}
+	ctx, end := o.forConnectors(ctx)
+	defer end()
 	outcome, err := node.Invocation{
 		Process:      o.process(job),
 		Coordination: o.coordination(job),
@@ -53,7 +55,7 @@ func Invoke(ctx context.Context, job *sabot.Job, o Options) (Result, error) {
 		MaxTasks:     cmp.Or(o.MaxWorkers, defaultMaxTasks),
 		CatchUp:      cmp.Or(o.CatchUp, defaultCatchUp),
 		Schedule:     health.Schedule{Every: o.Every, Wake: o.WakeAlias, Woken: o.Woken},
-	}.Run(o.withBuckets(ctx))
+	}.Run(ctx)
 	res := resultOf(job, o.Bucket, outcome.Outcome)
 	res.Lag, res.LagRows = outcome.Lag, outcome.LagRows
 	retained := cloudwatch.RetainedOf(outcome.RetainedLogs)

@@ -80,7 +80,9 @@ func executeRemove(ctx context.Context, f removal.Flags, o Options, user prompt.
 		}
 		return removal.Command{Flags: f, Job: target, Claim: o.Claim, Forget: o.Forget, User: user}
 	}
-	remove := func(store *checkpoint.Store) error { return command(store).Run(o.withBuckets(ctx)) }
+	ctx, end := o.forConnectors(ctx)
+	defer end()
+	remove := func(store *checkpoint.Store) error { return command(store).Run(ctx) }
 	return withStore(ctx, &o, job, remove, func(name string) error {
 		c := command(&checkpoint.Store{Paths: checkpoint.NewPaths(name), Clock: o.Clock})
 		return c.RemoveOrphans(ctx, fmt.Sprintf("Bucket %s does not exist", o.home()))

@@ -25,13 +25,15 @@ func runStandalone(ctx context.Context, job *sabot.Job, o Options,
 	if err := o.defaults(); err != nil {
 		return Result{}, err
 	}
+	ctx, end := o.forConnectors(ctx)
+	defer end()
 	outcome, err := node.Standalone{
 		Process:      o.process(job),
 		Election:     o.election(),
 		Coordination: o.coordination(job),
 		Execution:    o.execution(),
 		Progress:     progress,
-	}.Run(o.withBuckets(ctx))
+	}.Run(ctx)
 	return resultOf(job, o.Bucket, outcome), err
 }
 
@@ -44,6 +46,8 @@ func Coordinate(ctx context.Context, job *sabot.Job, o Options, network node.Net
 	if err := o.defaults(); err != nil {
 		return Result{}, err
 	}
+	ctx, end := o.forConnectors(ctx)
+	defer end()
 	outcome, err := node.Coordinator{
 		Process:      o.process(job),
 		Election:     o.election(),
@@ -51,7 +55,7 @@ func Coordinate(ctx context.Context, job *sabot.Job, o Options, network node.Net
 		Network:      network,
 		Scaling:      scaling.Limits{Min: o.MinWorkers, Max: o.MaxWorkers, Settle: o.ScaleDown},
 		Metrics:      o.Probes.Metrics,
-	}.Run(o.withBuckets(ctx))
+	}.Run(ctx)
 	return resultOf(job, o.Bucket, outcome), err
 }
 
@@ -64,12 +68,14 @@ func Work(ctx context.Context, job *sabot.Job, o Options, membership node.Member
 	if err := o.defaults(); err != nil {
 		return err
 	}
+	ctx, end := o.forConnectors(ctx)
+	defer end()
 	return node.Worker{
 		Process:    o.process(job),
 		Execution:  o.execution(),
 		Membership: membership,
 		UntilIdle:  o.UntilIdle,
-	}.Run(o.withBuckets(ctx))
+	}.Run(ctx)
 }
 
 // The following methods divide the options, which must have their defaults, into the settings of

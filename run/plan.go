@@ -51,7 +51,8 @@ func showPlan(ctx context.Context, f jobcmd.Plan, o Options, stdout io.Writer, j
 	if err != nil {
 		return 0, err
 	}
-	ctx = o.withBuckets(ctx)
+	ctx, end := o.forConnectors(ctx)
+	defer end()
 	env := o.startEnv(j)
 	if f.Diff {
 		return showDiff(ctx, f, o, env, stdout)

@@ -249,11 +249,12 @@ func serialized(notice func(string)) func(string) {
 
 const defaultBucket = ".sabot"
 
-// withBuckets returns a context that gives connectors the program's drivers, the job's bucket, and
-// a cache for input files.
-func (o *Options) withBuckets(ctx context.Context) context.Context {
+// forConnectors returns a context that gives connectors the program's drivers, the job's bucket, a cache
+// for input files, and pools of connections. The caller must call end when the connectors are done.
+func (o *Options) forConnectors(ctx context.Context) (_ context.Context, end func()) {
 	home := bucketurl.Home{URL: cmp.Or(o.Bucket, defaultBucket), Store: o.Store}
-	return bucketurl.WithHome(bucketurl.With(remotefile.WithCache(ctx), o.Buckets...), home)
+	ctx = bucketurl.WithHome(bucketurl.With(remotefile.WithCache(ctx), o.Buckets...), home)
+	return connectors.WithProcessClients(ctx)
 }
 
 // startEnv returns the environment of a command that only examines a start, without a store.

@@ -13,6 +13,8 @@ import (
 // executeVerify runs the verify subcommand, and returns the exit code.
 func executeVerify(ctx context.Context, f verification.Flags, o Options, stdout, stderr io.Writer, job *sabot.Job) int {
 	code := verification.ExitUnknown
+	ctx, end := o.forConnectors(ctx)
+	defer end()
 	err := withStartedJob(ctx, &o, job, func(store *checkpoint.Store) error {
 		program, err := startupJob(job, o.As)
 		if err != nil {
@@ -21,7 +23,7 @@ func executeVerify(ctx context.Context, f verification.Flags, o Options, stdout,
 		store.Cache = new(checkpoint.Cache)
 		c := verification.Command{Flags: f, Job: verify.Job{Store: store, Outline: program.Outline, Log: o.Log},
 			Rate: o.Rate, Out: stdout}
-		code, err = c.Run(o.withBuckets(ctx))
+		code, err = c.Run(ctx)
 		return err
 	})
 	if err != nil {

@@ -14,6 +14,7 @@ import (
 	"github.com/alecthomas/kong"
 
 	"github.com/sabot-stream/sabot/cmd/internal/jobs"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/cli/command"
 	"github.com/sabot-stream/sabot/internal/cli/jobcmd"
 	"github.com/sabot-stream/sabot/objstore"
@@ -90,6 +91,8 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	} else if args[0] == "--version" { // as a flag, it would appear in the help of every command
 		args = []string{"version"}
 	}
+	ctx, closeClients := connectors.WithProcessClients(ctx)
+	defer closeClients()
 	k, code := command.Parse(&cli{}, args, stdout, stderr, kong.Name("sabot"),
 		kong.Description(about), kong.Help(printHelp), kong.BindTo(ctx, (*context.Context)(nil)),
 		jobcmd.WithConfig(), jobcmd.WithScopes())

@@ -1,7 +1,6 @@
 package postgres
 
 import (
-	"cmp"
 	"context"
 	"io"
 	"net"
@@ -37,12 +36,35 @@ func (d database) watchSilence(c *pgconn.Config) {
 	}
 	c.AfterConnect = func(_ context.Context, conn *pgconn.PgConn) error {
 		b := backend{d, int64(conn.PID()), conn.ParameterStatus("application_name"), wall.Now()}
-		b.db.group = cmp.Or(d.group, &backendGroup{})
-		b.db.group.mu.Lock()
-		defer b.db.group.mu.Unlock()
-		b.db.group.members = append(b.db.group.members, b)
+		b.db.group = &backendGroup{members: []backend{b}}
+		conn.CustomData()[backendKey] = b
 		silence.Of(conn.Conn()).SetSession(b)
 		return nil
+	}
+}
+
+// adopt makes a connection report its silence through ctx, and adds it to d.group until leave is called.
+func (d database) adopt(ctx context.Context, conn *pgconn.PgConn) (leave func()) {
+	alone := conn.CustomData()[backendKey].(backend)
+	socket := silence.Of(conn.Conn())
+	socket.Adopt(ctx)
+	if d.group == nil {
+		return func() {}
+	}
+	b := alone
+	b.db.group = d.group
+	socket.SetSession(b)
+	d.group.mu.Lock()
+	defer d.group.mu.Unlock()
+	d.group.members = append(d.group.members, b)
+	return func() {
+		socket.SetSession(alone)
+		if conn.IsClosed() { // The server may not have noticed.
+			return
+		}
+		d.group.mu.Lock()
+		defer d.group.mu.Unlock()
+		d.group.members = slices.DeleteFunc(d.group.members, func(m backend) bool { return m.pid == b.pid })
 	}
 }
 
@@ -65,9 +87,7 @@ func (b backend) identity() []any {
 // connectOutsider opens a connection that examines the backend. It may lead through a pooler, and sends no
 // query yet, so that a pooler without a free backend can be told from an unreachable server.
 func (b backend) connectOutsider(ctx context.Context) (*sinkConn, error) {
-	d := b.db
-	d.group = nil
-	conn, err := d.dial(ctx, nil)
+	conn, err := b.db.dial(ctx)
 	if err != nil {
 		return nil, err
 	}

@@ -33,15 +33,13 @@ type database struct {
 	trust             []string      // the roles whose code may run with the user's privileges
 	group             *backendGroup // that new connections join; may be nil
 	lockTimeout       time.Duration // of a sink; 0: as in commonSettings
-	keepsZone         bool          // connect leaves the time zone at the database's default
+	isExclusive       bool          // connections are new ones, and never return to the pool
+	keepsZone         bool          // connect opens a new connection, with the database's default time zone
 }
 
 // config returns the settings for a new connection. It rereads the password file or signs a new
 // token each time, because passwords are rotated and tokens expire while the job runs.
 func (d database) config(ctx context.Context) (*pgx.ConnConfig, error) {
-	if d.url == "" {
-		return nil, invalid("the url option is required, for example postgres://user@host/database")
-	}
 	c, err := d.parse()
 	if err != nil {
 		return nil, err
@@ -73,6 +71,9 @@ func (d database) config(ctx context.Context) (*pgx.ConnConfig, error) {
 var splitPassword = regexp.MustCompile(`^postgres(ql)?://[^/]*([/@][^?]*@)`)
 
 func (d database) parse() (*pgx.ConnConfig, error) {
+	if d.url == "" {
+		return nil, invalid("the url option is required, for example postgres://user@host/database")
+	}
 	if splitPassword.MatchString(d.url) {
 		return nil, invalid("the url has a misplaced @: in a user, a password or a database, " +
 			"write @ as %%40 and / as %%2F")
@@ -130,7 +131,7 @@ func (d database) names() (name, address string) {
 
 func (d database) parseNames() (name, address string) {
 	c, err := d.parse()
-	if err != nil || d.url == "" {
+	if err != nil {
 		return "", "postgres"
 	}
 	if strings.HasPrefix(c.Host, "/") { // a folder with a Unix socket
@@ -139,23 +140,16 @@ func (d database) parseNames() (name, address string) {
 	return c.Database, fmt.Sprintf("postgres://%s:%d/%s", c.Host, c.Port, c.Database)
 }
 
-// dial opens a connection after passing its configuration to adjust, which may be nil. Its search path is
-// not pinned, so queries need connect or connectSink.
-func (d database) dial(ctx context.Context, adjust func(*pgx.ConnConfig)) (*pgx.Conn, error) {
+// dial opens a connection outside the pool, to find out what is wrong with another one. None of its
+// settings are pinned.
+func (d database) dial(ctx context.Context) (*pgx.Conn, error) {
 	c, err := d.config(ctx)
 	if err != nil {
 		return nil, err
 	}
-	if adjust != nil {
-		adjust(c)
-	}
 	conn, err := pgx.ConnectConfig(ctx, c)
-	if d.rdsIAM && strings.HasPrefix(sqlState(err), "28") {
-		return nil, invalid("connect to %s: %w; IAM authentication needs TLS, the IAM permission rds-db:connect, "+
-			"and GRANT rds_iam TO %s", d, rootCause(err), quoteIfNeeded(c.User))
-	}
 	if err != nil {
-		return nil, connectError(d.String(), err)
+		return nil, d.explainConnect(err)
 	}
 	return conn, nil
 }

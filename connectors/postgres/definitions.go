@@ -36,7 +36,7 @@ func (d Database) Definitions(ctx context.Context, req connectors.TablesRequest,
 	if err != nil {
 		return connectors.Defaults{}, nil, err
 	}
-	defer db.Close(ctx)
+	defer release(db)
 	l := definitionLister{db: db, matches: req.Matches}
 	// Concurrent DDL can fail these queries with any code.
 	definitions, err := l.list(ctx, earlier)

@@ -134,10 +134,11 @@ func openSample(ctx context.Context, req connectors.OpenRequest, table connector
 	if err != nil {
 		return nil, err
 	}
-	db, err := f.connect(ctx)
+	db, err := f.db.connect(ctx)
 	if err != nil {
 		return nil, err
 	}
+	f.server.Started = serverOf(db.PgConn())
 	t := f.tables[0]
 	c, err := t.source.readCatalog(ctx, db, req.Source)
 	if err == nil && committed.follows() && committed.Table != nil && !t.source.mirrors() {

@@ -114,6 +114,8 @@ func newFeed(req connectors.LogRequest) *feed {
 func (f *feed) run(ctx context.Context) {
 	defer f.wake()
 	defer close(f.out)
+	ctx, closeClients := connectors.WithProcessClients(ctx)
+	defer closeClients()
 	defer func() {
 		for _, t := range f.tables {
 			t.discard()
@@ -161,7 +163,7 @@ func (f *feed) session(ctx context.Context) (err error) {
 	if f.queries, err = f.connect(ctx); err != nil {
 		return err
 	}
-	defer closeNow(f.queries)
+	defer release(f.queries)
 	if slices.ContainsFunc(f.tables, func(t *capture) bool { return t.source.mirror != nil }) {
 		if f.incarnation, err = incarnationOf(ctx, f.queries); err != nil {
 			return err

@@ -92,7 +92,7 @@ func (d Database) tables(ctx context.Context, req connectors.TablesRequest) ([]c
 	if err != nil {
 		return nil, err
 	}
-	defer db.Close(ctx)
+	defer release(db)
 	noteSuperuser(ctx, db)
 	names, err := listTables(ctx, db)
 	if err != nil {

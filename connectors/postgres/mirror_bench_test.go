@@ -73,7 +73,7 @@ func BenchmarkCopyTable(b *testing.B) {
 		b.Run(name, func(b *testing.B) {
 			db := NewCopiedTable(b, name)
 			_, plain := CPUTimes(b, db, func() {
-				conn, err := database{url: db.URL}.dial(b.Context(), nil)
+				conn, err := database{url: db.URL}.dial(b.Context())
 				if err != nil {
 					b.Fatal(err)
 				}

@@ -178,7 +178,7 @@ func TestGuardWithOverlappingMigrations(t *testing.T) {
 			m := newMirrorRig(t, server.Get(t), c.setup)
 			m.expect()
 			m.stop()
-			first, err := database{url: m.URL}.dial(t.Context(), nil)
+			first, err := database{url: m.URL}.dial(t.Context())
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -351,7 +351,7 @@ func TestListingOfACopiedDatabase(t *testing.T) {
 	original, copied := db.Name+"_a", db.Name+"_b"
 	db.Exec("create database " + original)
 	urlOf := func(name string) string { return strings.Replace(db.URL, "/"+db.Name, "/"+name, 1) }
-	conn, err := database{url: urlOf(original)}.dial(t.Context(), nil)
+	conn, err := database{url: urlOf(original)}.dial(t.Context())
 	if err == nil {
 		_, err = conn.Exec(t.Context(), "create table t (id int primary key)")
 		closeNow(conn)

@@ -154,7 +154,7 @@ func hasLogOf(ctx context.Context, source database, destination *sinkConn) (bool
 	if err != nil {
 		return false, err
 	}
-	defer origin.Close(ctx)
+	defer release(origin.Conn)
 	var servers [2]struct {
 		incarnation string
 		started     int64

@@ -74,7 +74,7 @@ func (s *Sink) Owners(ctx context.Context) ([]connectors.Owner, string, error) {
 	if err != nil {
 		return nil, "", err
 	}
-	defer db.Close(ctx)
+	defer release(db.Conn)
 	record, err := s.findOwnerRecord(ctx, db)
 	if record == nil {
 		return nil, "", markTransient(err)
@@ -89,7 +89,7 @@ func (s *Sink) SetOwners(ctx context.Context, owners []connectors.Owner, version
 	if err != nil {
 		return err
 	}
-	defer db.Close(ctx)
+	defer release(db.Conn)
 	record, err := s.findOwnerRecord(ctx, db)
 	if record == nil { // without an error, the table has been dropped since the check, which Publish reports
 		return markTransient(err)
@@ -136,7 +136,7 @@ func (s *Sink) Release(ctx context.Context, req connectors.ReleaseRequest) error
 	if err != nil {
 		return err
 	}
-	defer db.Close(ctx)
+	defer release(db.Conn)
 	t, err := describe(ctx, db, s.Table)
 	if t == nil {
 		return markTransient(err)

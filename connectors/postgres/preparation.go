@@ -32,7 +32,7 @@ func (d Database) Preparation(ctx context.Context, job string) (*Preparation, er
 	if err != nil {
 		return nil, err
 	}
-	defer db.Close(ctx)
+	defer release(db)
 	names, err := listTables(ctx, db)
 	if err != nil {
 		return nil, err

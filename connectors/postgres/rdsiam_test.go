@@ -55,16 +55,16 @@ func TestRDSIAM(t *testing.T) {
 	ctx, address := t.Context(), fmt.Sprintf("postgres://a%%20b+c@%s/shop?sslmode=disable", l.Addr())
 	sink, source := (&Sink{URL: address, RDSIAM: true}).database(), Source{URL: address, RDSIAM: true}.database()
 	awstest.Configure(t, "[default]\n"+awstest.Keys, "AWS_REGION=us-east-1")
-	if _, err := sink.dial(ctx, nil); !strings.Contains(fmt.Sprint(err), "rds-db:connect") ||
+	if _, err := sink.dial(ctx); !strings.Contains(fmt.Sprint(err), "rds-db:connect") ||
 		strings.Contains(err.Error(), "X-Amz") {
 		t.Errorf("with a token for another region: %v", err)
 	}
 	t.Setenv("AWS_REGION", "eu-north-1")
 	both := (&Sink{URL: address, RDSIAM: true, PasswordFile: os.DevNull}).database()
-	if _, err := both.dial(ctx, nil); !strings.Contains(fmt.Sprint(err), "remove password_file") {
+	if _, err := both.dial(ctx); !strings.Contains(fmt.Sprint(err), "remove password_file") {
 		t.Errorf("with a password file: %v", err)
 	}
-	conn, err := sink.dial(ctx, nil)
+	conn, err := sink.dial(ctx)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -31,7 +31,7 @@ func (s *Sink) Outgrown(ctx context.Context, req connectors.InspectRequest) (boo
 	if err != nil {
 		return false, err
 	}
-	defer db.Close(ctx)
+	defer release(db.Conn)
 	t, err := s.ownTable(ctx, db, req)
 	if t == nil || err != nil {
 		return false, markTransient(err)
@@ -85,7 +85,7 @@ func (s *Sink) Recreate(ctx context.Context, req connectors.InspectRequest) erro
 	if err != nil {
 		return err
 	}
-	defer db.Close(ctx)
+	defer release(db.Conn)
 	t, err := s.ownTable(ctx, db, req)
 	if t == nil || err != nil { // someone has replaced it meanwhile, and Inspect judges the result
 		return markTransient(err)

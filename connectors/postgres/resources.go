@@ -122,7 +122,7 @@ func (a admin) IsTaken(ctx context.Context, r connectors.Resource) (taken bool, 
 	if err != nil {
 		return false, err
 	}
-	defer closeNow(db)
+	defer release(db)
 	if r.Kind != slotKind {
 		return false, nil
 	}
@@ -146,7 +146,7 @@ func (a admin) List(ctx context.Context, kind string) (map[string]bool, error) {
 	if err != nil {
 		return nil, err
 	}
-	defer closeNow(db)
+	defer release(db)
 	all := map[string]bool{}
 	var name string
 	var isActive bool
@@ -168,7 +168,7 @@ func (a admin) IsAhead(ctx context.Context, r connectors.Resource, positions []c
 	if err != nil {
 		return false, err
 	}
-	defer closeNow(db)
+	defer release(db)
 	incarnation, err := incarnationOf(ctx, db)
 	if err != nil {
 		return false, markTransient(err)
@@ -235,7 +235,7 @@ func (a admin) Remove(ctx context.Context, r connectors.Resource) error {
 	if err != nil {
 		return err
 	}
-	defer closeNow(db)
+	defer release(db)
 	switch r.Kind {
 	case slotKind:
 		err = removeSlot(ctx, db, r.Name)

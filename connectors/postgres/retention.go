@@ -66,14 +66,14 @@ const retainedLogQuery = `select
 	from pg_replication_slots
 	where slot_name = $1 and database = current_database() and restart_lsn is not null and wal_status <> 'lost'`
 
-// retainedLog measures a slot. It returns nil if the slot does not exist or has been invalidated. Each
-// call connects anew, so that it follows a failover and occupies no connection in between.
+// retainedLog measures a slot. It returns nil if the slot does not exist or has been invalidated. It
+// occupies no connection between its calls, and so follows a failover.
 func (d database) retainedLog(ctx context.Context, slot string) (*connectors.RetainedLog, error) {
 	db, err := d.connect(ctx)
 	if err != nil {
 		return nil, err
 	}
-	defer db.Close(ctx)
+	defer release(db)
 	retained := &connectors.RetainedLog{Holder: "replication slot " + slot}
 	err = db.QueryRow(ctx, retainedLogQuery, slot).Scan(&retained.Bytes, &retained.Limit)
 	if errors.Is(err, pgx.ErrNoRows) {

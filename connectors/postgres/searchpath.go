@@ -46,8 +46,6 @@ func (p searchPath) admit(name, schema string) error {
 		"owner controls: name the table with its schema, as in table = %s", name, schema, literal(schema+"."+name))
 }
 
-const pathKey = "search path"
-
 // pathOf returns the original path of a connection from connect.
 func pathOf(db *pgx.Conn) searchPath {
 	path, _ := db.PgConn().CustomData()[pathKey].(searchPath)

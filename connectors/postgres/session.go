@@ -13,17 +13,9 @@ import (
 // startedAt is an expression that distinguishes one run of a server from all others.
 const startedAt = "(extract(epoch from pg_postmaster_start_time()) * 1e6)::bigint"
 
-// connect opens a connection for queries.
+// connect returns a connection for queries, to the server that identifyServer has found.
 func (f *feed) connect(ctx context.Context) (*pgx.Conn, error) {
-	db, err := f.db.connect(ctx)
-	if err != nil {
-		return nil, err
-	}
-	if err := f.checkSameServer(ctx, db.PgConn()); err != nil {
-		closeNow(db)
-		return nil, err
-	}
-	return db, nil
+	return f.db.connectTo(ctx, f.server.Started)
 }
 
 func (f *feed) dialReplication(ctx context.Context) (*pgconn.PgConn, error) {
@@ -39,6 +31,7 @@ func (f *feed) dialReplication(ctx context.Context) (*pgconn.PgConn, error) {
 	if err != nil {
 		return nil, connectError(f.db.String()+" for replication", err)
 	}
+	f.db.adopt(ctx, conn) // It stays in the group, because nobody else will use it.
 	return conn, nil
 }
 
@@ -52,7 +45,7 @@ func (f *feed) replication(ctx context.Context) (*pgconn.PgConn, error) {
 		return nil, f.db.explainRefusal(ctx, err)
 	}
 	if err = f.db.pinSession(ctx, conn); err == nil {
-		err = f.checkSameServer(ctx, conn)
+		err = f.checkSameServer(conn)
 	}
 	if err != nil {
 		_ = conn.Close(ctx) // the first error is the reason
@@ -69,30 +62,30 @@ func (f *feed) closeIdle(ctx context.Context) {
 }
 
 // checkSameServer checks that a new connection has reached the same server as the session's others.
-func (f *feed) checkSameServer(ctx context.Context, conn *pgconn.PgConn) error {
-	row, err := queryText(ctx, conn, "select "+startedAt, 1)
-	switch {
-	case err != nil:
-		return fmt.Errorf("set up a connection to %s: %w", f.db, err)
-	case f.server.Started == "":
-		f.server.Started = row[0]
-	case row[0] != f.server.Started:
-		return fmt.Errorf("the connections to %s reach different servers: use the address of one server", f.db)
+func (f *feed) checkSameServer(conn *pgconn.PgConn) error {
+	if f.server.Started == "" {
+		f.server.Started = serverOf(conn)
+	} else if serverOf(conn) != f.server.Started {
+		return f.db.errOtherServer()
 	}
 	return nil
 }
 
-// queryText returns the only row of a result with at least the given number of columns. It uses the
-// simple query protocol, as a replication connection must.
+// queryText returns the only row of the last statement, which has at least the given number of columns.
+// It uses the simple query protocol, as a replication connection must.
 func queryText(ctx context.Context, conn *pgconn.PgConn, sql string, columns int) (row []string, err error) {
 	results, err := conn.Exec(ctx, sql).ReadAll()
 	if err != nil {
 		return nil, err
 	}
-	if len(results) != 1 || len(results[0].Rows) != 1 || len(results[0].Rows[0]) < columns {
+	if len(results) == 0 {
 		return nil, errMessage
 	}
-	for _, value := range results[0].Rows[0] {
+	rows := results[len(results)-1].Rows
+	if len(rows) != 1 || len(rows[0]) < columns {
+		return nil, errMessage
+	}
+	for _, value := range rows[0] {
 		row = append(row, string(value))
 	}
 	return row, nil

@@ -53,6 +53,10 @@ func addSourceSettings(c *pgx.ConnConfig) {
 	settings["row_security"] = "off" // a policy fails a snapshot instead of truncating it
 	settings["default_transaction_isolation"] = "read committed"
 	settings["local_preload_libraries"] = ""
+	// By default, the server keeps the locks and the snapshot of a machine that has vanished for two hours.
+	settings["tcp_keepalives_idle"] = "10"
+	settings["tcp_keepalives_interval"] = "5"
+	settings["tcp_keepalives_count"] = "4"
 	if isSetInURL(c, "role") {
 		delete(settings, "role")
 	}
@@ -80,34 +84,66 @@ func isSetInURL(c *pgx.ConnConfig, name string) bool {
 }
 
 // pinSourceSession pins the path, and turns off the timeouts that some versions would refuse as startup
-// parameters.
+// parameters. It returns the run of the server.
 const pinSourceSession = `set search_path = ` + strictPath + `;
-select set_config(name, '0', false) from pg_settings where name in ('transaction_timeout', 'idle_session_timeout')`
+select set_config(name, '0', false) from pg_settings where name in ('transaction_timeout', 'idle_session_timeout');
+select ` + startedAt
 
-// connect opens a connection of a source. Its settings last for the session, so it refuses a pooler.
+// noticeDisconnects makes a statement end, and release its locks, once its connection is closed. Otherwise
+// the server notices that only when it has rows to send, which may be after a long sort.
+const noticeDisconnects = "select set_config('client_connection_check_interval', '100ms', false)"
+
+// connect returns a connection of a source, which the caller must pass to release or closeNow. Its
+// settings last for the session, so it refuses a pooler.
 func (d database) connect(ctx context.Context) (*pgx.Conn, error) {
-	db, err := d.dial(ctx, func(c *pgx.ConnConfig) {
+	db, err := d.borrow(ctx, connKind{name: "source", setUp: d.setUpSource, adjust: func(c *pgx.ConnConfig) {
 		addSourceSettings(c)
 		if d.keepsZone {
 			delete(c.RuntimeParams, "timezone")
 		}
-	})
+	}})
 	if err != nil {
 		return nil, d.explainRefusal(ctx, err)
 	}
-	var path searchPath
-	if err = db.QueryRow(ctx, readPath).Scan(&path.schemas); err == nil {
-		err = d.pinSession(ctx, db.PgConn())
-	}
-	if err == nil {
-		err = path.findImposed(ctx, db, db.Config(), d.trust)
-		db.PgConn().CustomData()[pathKey] = path
-	}
-	if err != nil {
-		closeNow(db)
-		return nil, markTransient(err)
-	}
 	return db, nil
+}
+
+func (d database) setUpSource(ctx context.Context, db *pgx.Conn) error {
+	var path searchPath
+	if err := db.QueryRow(ctx, readPath).Scan(&path.schemas); err != nil {
+		return err
+	}
+	if err := d.pinSession(ctx, db.PgConn()); err != nil {
+		return err
+	}
+	// A server on Windows lacks the feature.
+	if _, err := db.Exec(ctx, noticeDisconnects); err != nil && sqlState(err) != invalidParameterValue {
+		return err
+	}
+	err := path.findImposed(ctx, db, db.Config(), d.trust)
+	db.PgConn().CustomData()[pathKey] = path
+	return err
+}
+
+// connectTo is like connect, but fails unless it reaches a certain run of a server; see serverOf.
+func (d database) connectTo(ctx context.Context, server string) (*pgx.Conn, error) {
+	for {
+		db, err := d.connect(ctx)
+		if err != nil || serverOf(db.PgConn()) == server {
+			return db, err
+		}
+		closeNow(db)
+		if !loanOf(db).isReuse { // After a switchover, the pool may still have connections to the former server.
+			return nil, d.errOtherServer()
+		}
+	}
+}
+
+// serverOf returns the startedAt of a source's connection.
+func serverOf(conn *pgconn.PgConn) string { return conn.CustomData()[serverKey].(string) }
+
+func (d database) errOtherServer() error {
+	return fmt.Errorf("the connections to %s reach different servers: use the address of one server", d)
 }
 
 // pinSession completes the settings of a connection that has started with addSourceSettings.
@@ -117,12 +153,14 @@ func (d database) pinSession(ctx context.Context, conn *pgconn.PgConn) error {
 	if err == nil && (sample[0] != "off" || sample[1] != "off") {
 		return d.poolerError("it ignores the session's settings")
 	}
+	var started []string
 	if err == nil {
-		_, err = conn.Exec(ctx, pinSourceSession).ReadAll()
+		started, err = queryText(ctx, conn, pinSourceSession, 1)
 	}
 	if err != nil {
 		return fmt.Errorf("set up a connection to %s: %w", d, err)
 	}
+	conn.CustomData()[serverKey] = started[0]
 	return nil
 }
 
@@ -132,7 +170,7 @@ func (d database) explainRefusal(ctx context.Context, err error) error {
 	if !ok {
 		return err
 	}
-	db, plainErr := d.dial(ctx, nil)
+	db, plainErr := d.dial(ctx)
 	if plainErr != nil {
 		return err
 	}

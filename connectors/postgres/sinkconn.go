@@ -21,7 +21,9 @@ type sinkConn struct {
 	*pgx.Conn
 	path  searchPath
 	trust []string
-	pin   string // from setLocally
+
+	settings map[string]string
+	pin      string // from setLocally
 }
 
 // findSchemaAuthors returns the roles that can put a function or an operator into each schema of $1, or
@@ -35,26 +37,39 @@ select nspname, case author when 0 then '' else pg_get_userbyid(author) end from
 where nspname = any ($1::text[])
 	and case author when 0 then true else not pg_has_role(author, current_user, 'member') end`
 
-// connectSink opens a connection that may lead through a pooler.
+// connectSink returns a connection that may lead through a pooler. The caller must pass it to release or
+// closeNow.
 func (d database) connectSink(ctx context.Context) (*sinkConn, error) {
-	conn, err := d.dial(ctx, nil)
+	conn, err := d.borrow(ctx, connKind{name: "sink", setUp: d.setUpSink})
 	if err != nil {
 		return nil, err
 	}
-	c := &sinkConn{Conn: conn, trust: d.trust}
-	if err := c.chooseSettings(ctx, cmp.Or(d.lockTimeout, lockTimeout)); err != nil {
-		closeNow(conn)
-		return nil, markTransient(fmt.Errorf("set up a connection to %s: %w", d, err))
-	}
-	return c, nil
+	c := *conn.PgConn().CustomData()[sinkKey].(*sinkConn)
+	c.pinSettings(cmp.Or(d.lockTimeout, lockTimeout))
+	return &c, nil
 }
 
-// chooseSettings sets path and pin. Triggers often name tables without a schema, so the pinned path keeps
+func (d database) setUpSink(ctx context.Context, conn *pgx.Conn) error {
+	c := &sinkConn{Conn: conn, trust: d.trust}
+	if err := c.chooseSettings(ctx); err != nil {
+		return fmt.Errorf("set up a connection to %s: %w", d, err)
+	}
+	conn.PgConn().CustomData()[sinkKey] = c
+	return nil
+}
+
+// pinSettings sets pin.
+func (c *sinkConn) pinSettings(lockWait time.Duration) {
+	settings := maps.Clone(c.settings)
+	settings["lock_timeout"] = strconv.FormatInt(lockWait.Milliseconds(), 10)
+	c.pin = setLocally(settings)
+}
+
+// chooseSettings sets path and settings. Triggers often name tables without a schema, so the pinned path keeps
 // the schemas that only trusted roles can write to.
-func (c *sinkConn) chooseSettings(ctx context.Context, lockWait time.Duration) error {
+func (c *sinkConn) chooseSettings(ctx context.Context) error {
 	settings := maps.Clone(commonSettings)
 	settings["row_security"] = "on"
-	settings["lock_timeout"] = strconv.FormatInt(lockWait.Milliseconds(), 10)
 	// Defaults and triggers may depend on these three, so the job's author can choose them.
 	for _, name := range []string{"role", "timezone", "datestyle"} {
 		if isSetInURL(c.Config(), name) {
@@ -84,7 +99,7 @@ func (c *sinkConn) chooseSettings(ctx context.Context, lockWait time.Duration) e
 		}
 	}
 	settings["search_path"] = strings.Join(append(path, "pg_temp"), ", ")
-	c.pin = setLocally(settings)
+	c.settings = settings
 	return err
 }
 

@@ -9,13 +9,13 @@ import (
 	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
-	"github.com/jackc/pgx/v5"
 
 	"github.com/sabot-stream/sabot/connectors/internal/mirroring"
 )
 
 // sinkPool has the connections of a sink, or of all sinks of a mirror. The engine calls Refused while Publish
-// holds a connection, so the two must not wait for the same connections.
+// holds a connection, so the two must not wait for the same connections. It keeps them out of the process's pool
+// between outputs, because each has temporary tables and the definition of its table.
 type sinkPool struct {
 	publishers, others *mirroring.Pool[*writer]
 
@@ -61,21 +61,13 @@ type writer struct {
 
 // Close implements io.Closer.
 func (w *writer) Close() error {
-	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
-	defer cancel()
-	_ = w.Conn.Close(ctx) // the server may be gone
+	release(w.Conn)
 	return nil
-}
-
-// closeNow closes a connection without waiting for the server.
-func closeNow(conn *pgx.Conn) {
-	ctx, cancel := context.WithCancel(context.Background())
-	cancel()
-	_ = conn.Close(ctx) // the connection is discarded either way
 }
 
 func (s *Sink) connect(ctx context.Context) (*writer, error) {
 	d := s.database()
+	d.isExclusive = true
 	if s.mirrored != nil {
 		d.lockTimeout = mirrorLockTimeout
 	}

@@ -95,7 +95,7 @@ func (s Source) describe(ctx context.Context, req connectors.DescribeRequest) (
 	if err != nil {
 		return nil, nil, err
 	}
-	defer db.Close(ctx)
+	defer release(db)
 	noteSuperuser(ctx, db)
 	c, err := s.readCatalog(ctx, db, req.Source)
 	if dryrun.Checking(ctx) {

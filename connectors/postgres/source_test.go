@@ -434,7 +434,7 @@ func TestCaptureConformance(t *testing.T) {
 func TestPublicationIsRolledBack(t *testing.T) {
 	db := server.Get(t).Database(t)
 	db.Exec("create table events (n int) partition by list (n)", "create table rest partition of events default")
-	conn, err := database{url: db.URL}.dial(t.Context(), nil)
+	conn, err := database{url: db.URL}.dial(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}

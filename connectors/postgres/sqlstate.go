@@ -15,6 +15,7 @@ import (
 // SQLSTATE codes that need special handling.
 const (
 	protocolViolation      = "08P01" // also every error of PgBouncer
+	invalidParameterValue  = "22023"
 	foreignKeyViolation    = "23503"
 	uniqueViolation        = "23505"
 	exclusionViolation     = "23P01"

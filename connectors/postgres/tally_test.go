@@ -61,7 +61,7 @@ func TestGuardWaitsForOtherWriters(t *testing.T) {
 	db.Exec(createOutputs("public"), "create table t (k int primary key)")
 	s := &Sink{URL: db.URL, Table: "t", Key: []string{"k"}}
 	defer s.Close()
-	other, err := s.database().dial(t.Context(), nil)
+	other, err := s.database().dial(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -95,6 +95,16 @@ func withoutTLS(conn net.Conn) net.Conn {
 // SetSession lets the connection tell a working server from a silent one.
 func (c *Conn) SetSession(s Session) { c.watch.update(func() { c.watch.session = s }) }
 
+// Adopt gives a connection from a pool the Monitor and the limit of its next user, as if ctx had
+// dialed it. No call may be waiting.
+func (c *Conn) Adopt(ctx context.Context) {
+	w := c.watch
+	w.update(func() {
+		w.startOver()
+		w.limit, w.monitor = limitOf(ctx, 0), monitorOf(ctx)
+	})
+}
+
 // Pause stops the count until resume is called. It is for a client that keeps a read pending while
 // it prepares more data, during which the server owes no answer.
 func (c *Conn) Pause() (resume func()) { return c.watch.pause() }

@@ -99,10 +99,15 @@ type watch struct {
 
 func newWatch(ctx context.Context, peer string, limit time.Duration, abort func()) *watch {
 	w := &watch{peer: peer, limit: limitOf(ctx, limit), abort: abort, moved: time.Now()}
-	w.monitor, _ = ctx.Value(monitorKey{}).(*Monitor)
+	w.monitor = monitorOf(ctx)
 	// The connections of a session must not have their own sessions examined.
 	w.life, w.end = context.WithCancel(WithLimit(context.WithoutCancel(ctx), time.Hour))
 	return w
+}
+
+func monitorOf(ctx context.Context) *Monitor {
+	m, _ := ctx.Value(monitorKey{}).(*Monitor)
+	return m
 }
 
 // step returns the time between two checks. A long limit does not lengthen it, so that no wait that

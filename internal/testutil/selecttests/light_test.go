@@ -27,6 +27,7 @@ var testModules = []string{
 
 	// PostgreSQL is the oracle for SQL. Its tests share their packages with unit tests.
 	"github.com/jackc/pgpassfile", "github.com/jackc/pgservicefile", "github.com/jackc/pgx/v5",
+	"github.com/jackc/puddle/v2",
 	"github.com/jeroenrinzema/psql-wire", "github.com/xdg-go/scram", "github.com/xdg-go/stringprep",
 }
 
