@@ -2,7 +2,6 @@ package postgres
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"encoding/binary"
 	"encoding/hex"
@@ -31,7 +30,7 @@ const (
 // checksumReader implements rowhash.Reader. The server hashes the text of a row constructor, which
 // needs no casts, and so runs no code of a type's owner.
 type checksumReader struct {
-	db      *pgx.Conn
+	db      *pgx.Conn // the observer of its reads
 	source  Source
 	read    tableRead
 	sql     rowhash.SQL
@@ -52,7 +51,13 @@ func (s Source) OpenChecksums(ctx context.Context, env connectors.Env, described
 		r.Close()
 		return nil, markTransient(err)
 	}
-	r.read = tableRead{catalog: c, compared: c.Key, trust: s.Trust}
+	r.use(c, t)
+	return r, nil
+}
+
+// use prepares the queries for a table with this catalog.
+func (r *checksumReader) use(c *catalog, t rowhash.Table) {
+	r.read = r.source.reading(c, c.Key)
 	r.sql = rowhash.SQL{Table: t, Row: hashOf(t, t.All()), Locator: hashOf(t, t.Locator())}
 	if t.HasRanges() {
 		r.sql.Leading = identifier(t.Leading().Name)
@@ -60,7 +65,6 @@ func (s Source) OpenChecksums(ctx context.Context, env connectors.Env, described
 	for _, f := range t.Columns {
 		r.parsers = append(r.parsers, c.column(f.Name).parser(f.Type))
 	}
-	return r, nil
 }
 
 // readCatalog returns the table's catalog, if it still has the described columns.
@@ -131,36 +135,20 @@ func appendField(dst, value []byte) []byte {
 	return append(dst, '"')
 }
 
-// query passes the rows of a query to visit. If checksFields is set, its result must have plain
-// columns.
-func (r *checksumReader) query(ctx context.Context, columns, rest string, checksFields bool,
-	visit func([][]byte) error) error {
-	lock := "lock table " + r.read.catalog.table.sql() + " in access share mode"
-	begin := pgx.TxOptions{BeginQuery: "begin read only; " + lock}
-	err := pgx.BeginTxFunc(ctx, r.db, begin, func(tx pgx.Tx) error {
-		return r.read.admit(ctx, tx, rivalLockWait, func(a admission) (err error) {
-			q := a.query(columns, rest)
-			result := r.db.PgConn().ExecParams(ctx, q.sql, q.params, q.types, nil, nil)
-			if checksFields { // after a rename, a name may stand for an excluded column
-				err = r.read.catalog.checkFields(result.FieldDescriptions())
-			}
-			for err == nil && result.NextRow() {
-				err = visit(result.Values())
-			}
-			_, failure := result.Close()
-			return cmp.Or(err, r.source.redact(failure))
-		})
-	})
+// query passes the rows of a query to visit.
+func (r *checksumReader) query(ctx context.Context, columns, rest string, visit func([][]byte) error) error {
+	build := func(a admission) boundQuery { return a.query(columns, rest) }
+	err := r.read.query(ctx, r.source.database(), r.db, build, visit)
 	if isRedefined(err) {
 		return fmt.Errorf("%v: %w", err, connectors.ErrReplan)
 	}
-	return markTransient(err)
+	return markTransient(r.source.redact(err))
 }
 
 // Bound implements rowhash.Reader.
 func (r *checksumReader) Bound(ctx context.Context, after *types.Value, n int64) (last *types.Value, _ error) {
 	rest := fmt.Sprintf("%s order by 1 offset %d limit 1", r.sql.Within(rowhash.Range{After: after}), n-1)
-	err := r.query(ctx, r.sql.Leading, rest, true, func(values [][]byte) (err error) {
+	err := r.query(ctx, r.sql.Leading, rest, func(values [][]byte) (err error) {
 		last, err = rowhash.ParseBound(r.sql.Table.Leading().Type, string(values[0]))
 		return err
 	})
@@ -199,7 +187,7 @@ func (r *checksumReader) Sums(ctx context.Context, s rowhash.Selection, bits int
 	visit func(uint64, rowhash.Sum)) error {
 	columns, groupBy := r.sql.Sums(bits)
 	return r.eachPart(ctx, s, func(where string) error {
-		return r.query(ctx, columns, where+groupBy, false, func(values [][]byte) error {
+		return r.query(ctx, columns, where+groupBy, func(values [][]byte) error {
 			prefix, sum, err := rowhash.ParseSum(string(values[0]), string(values[1]), string(values[2]))
 			if err == nil {
 				visit(prefix, sum)
@@ -241,7 +229,7 @@ func (r *checksumReader) rows(ctx context.Context, where string, visit rowhash.V
 		names[i] = f.Name
 	}
 	rows := rowhash.NewBuffer(t, visit)
-	err := r.query(ctx, quoteList(names), where, true, func(values [][]byte) error {
+	err := r.query(ctx, quoteList(names), where, func(values [][]byte) error {
 		appendCells(rows, t, r.parsers, values)
 		return rows.EndRow(0)
 	})
@@ -263,4 +251,4 @@ func appendCells(to *rowhash.Buffer, t rowhash.Table, parsers []valueParser, val
 }
 
 // Close implements rowhash.Reader.
-func (r *checksumReader) Close() { closeNow(r.db) }
+func (r *checksumReader) Close() { release(r.db) }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/jackc/pgx/v5"
@@ -37,7 +38,7 @@ func (s Source) fields(ctx context.Context, db *pgx.Conn, req connectors.Describ
 				f.Type = column.opaqueType()
 			}
 		case c.ForeignCode != "": // the table must not be read
-		case hasIrregularArrays(ctx, db, tableRead{catalog: c, trust: s.Trust}, f.Name):
+		case s.hasIrregularArrays(ctx, db, c, f.Name):
 			f.Type = column.opaqueType()
 			if req.Notice != nil {
 				req.Notice(fmt.Sprintf("Column %q of table %s is opaque, because some of its arrays have "+
@@ -101,17 +102,18 @@ func (s Source) declared(c *catalog) (*arrow.Schema, error) {
 
 // hasIrregularArrays reports whether a sample of the table has an array that a list cannot hold. It
 // ignores errors, such as a missing privilege, because the reader rejects such arrays anyway.
-func hasIrregularArrays(ctx context.Context, db *pgx.Conn, t tableRead, column string) (found bool) {
+func (s Source) hasIrregularArrays(ctx context.Context, db *pgx.Conn, c *catalog, column string) (found bool) {
 	const sampleRows = 100_000
-	options := pgx.TxOptions{BeginQuery: "begin read only; set local statement_timeout = '5s'"}
-	err := pgx.BeginTxFunc(ctx, db, options, func(tx pgx.Tx) error {
-		return t.admit(ctx, tx, rivalLockWait, func(a admission) error {
-			q := a.query(identifier(column), fmt.Sprint("true limit ", sampleRows))
-			q.sql = fmt.Sprintf("select 1 from (%s) s(a) where array_ndims(a) > 1 or array_lower(a, 1) <> 1 limit 1", q.sql)
-			result := q.run(ctx, tx.Conn().PgConn())
-			found = len(result.Rows) > 0
-			return result.Err
-		})
+	sample := func(a admission) boundQuery {
+		q := a.query(identifier(column), fmt.Sprint("true limit ", sampleRows))
+		q.sql = fmt.Sprintf("select 1 from (%s) s(a) where array_ndims(a) > 1 or array_lower(a, 1) <> 1 limit 1", q.sql)
+		return q
+	}
+	read := s.reading(c, nil)
+	read.patience, read.timeout = 2*time.Second, 5*time.Second
+	err := read.query(ctx, s.database(), db, sample, func([][]byte) error {
+		found = true
+		return nil
 	})
 	return err == nil && found
 }

@@ -2,7 +2,6 @@ package postgres
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"sync"
 	"time"
@@ -23,12 +22,7 @@ const (
 	maxBlocks = (rangesAhead + 2) * (blocksPerRange + 2)
 	// connectDelay separates the starts of the connections, so that a short copy needs only one.
 	connectDelay = 100 * time.Millisecond
-	// maxBlocking is how long DDL and a copy wait for each other's locks before the copy gives way.
-	maxBlocking = 250 * time.Millisecond
 )
-
-// errBlocking ends a copy whose lock holds up another session.
-var errBlocking = errors.New("the copy is blocking another session")
 
 // copier reads tables on several connections that share a snapshot. Each connection claims the next
 // range of keys, and decodes it into blocks, which the feed takes in order.
@@ -43,14 +37,7 @@ type copier struct {
 	claiming sync.Mutex
 	tables   []*tableCopy // those with unclaimed ranges
 
-	mu   sync.Mutex
-	pids []int32 // of its connections
-
-	querying sync.Mutex
-	queries  *pgx.Conn // the feed's connection, which is outside the snapshot
-	admit    func(*capture, func(admission) error) error
-
-	cancel   context.CancelCauseFunc
+	session  *readSession
 	canceled <-chan struct{}
 	cause    func() error // of the cancellation
 	running  sync.WaitGroup
@@ -59,12 +46,15 @@ type copier struct {
 // tableCopy is the rest of a table to copy.
 type tableCopy struct {
 	model     *capture // is never changed; each connection decodes with a fork of it
+	read      tableRead
 	op        string
 	rangeRows int
 	unclaimed string   // the predicate for the rows outside the claimed ranges
 	bound     []string // the last key of these ranges; nil if there is none
 
 	isFiltered bool // by a repair, whose rows form a single range
+	// whole, unless it is nil, replaces the ranges with one query, whose rows have no order.
+	whole func(admission) boundQuery
 }
 
 // keyRange is a part of a table.
@@ -98,7 +88,7 @@ func blockBytes(ctx context.Context) int {
 }
 
 func (f *feed) newTableCopy(ctx context.Context, t *capture) *tableCopy {
-	c := &tableCopy{model: t.fork(), op: connectors.OpInsert, unclaimed: "true", bound: t.at.After}
+	c := &tableCopy{model: t.fork(), read: t.reading(), op: connectors.OpInsert, unclaimed: "true", bound: t.at.After}
 	if t.at.After != nil {
 		c.unclaimed = t.order.predicate(">", t.at.After)
 	}
@@ -116,53 +106,33 @@ func (f *feed) newTableCopy(ctx context.Context, t *capture) *tableCopy {
 	return c
 }
 
-// startCopier begins to read tables as the transaction of db sees them. It takes over db, and the
-// caller must not use f.queries until it has called stop. With yields, the copier fails rather than
-// block DDL.
-func (f *feed) startCopier(ctx context.Context, db *pgx.Conn, tables []*tableCopy, yields bool) (*copier, error) {
+// startCopier begins to read tables as the transaction of db sees them, and ends that transaction. The
+// caller must use neither db nor f.queries until it has called stop.
+func (f *feed) startCopier(ctx context.Context, db *pgx.Conn, tables []*tableCopy, connections int) (*copier, error) {
 	var snapshot string
-	if err := db.QueryRow(ctx, "select pg_export_snapshot()").Scan(&snapshot); err != nil {
-		return nil, fmt.Errorf("export the snapshot: %w", err)
+	if connections > 1 {
+		if err := db.QueryRow(ctx, "select pg_export_snapshot()").Scan(&snapshot); err != nil {
+			return nil, fmt.Errorf("export the snapshot: %w", err)
+		}
 	}
-	c := &copier{ranges: make(chan *keyRange, rangesAhead), tables: tables, queries: f.queries,
+	c := &copier{ranges: make(chan *keyRange, rangesAhead), tables: tables,
 		limits: decoder{lsn: f.lsn, maxRows: f.maxRows, maxBytes: blockBytes(ctx), pace: f.pace}}
-	c.admit = func(t *capture, plan func(admission) error) error {
-		c.querying.Lock()
-		defer c.querying.Unlock()
-		// Canceling a query with the copy would close the connection.
-		return t.reading().admit(ctx, c.queries, rivalLockWait, plan)
-	}
-	var copying context.Context
-	copying, c.cancel = context.WithCancelCause(ctx)
-	c.canceled, c.cause = copying.Done(), func() error { return context.Cause(copying) }
-	c.running.Go(func() {
-		defer closeNow(db)
-		c.work(copying, db)
-	})
-	for i := 1; i < copyConnections; i++ {
+	c.session, ctx = startReading(ctx, f.queries)
+	c.canceled, c.cause = ctx.Done(), func() error { return context.Cause(ctx) }
+	c.running.Go(func() { c.work(ctx, db) })
+	for i := 1; i < connections; i++ {
 		c.running.Go(func() {
-			if wall.Sleep(copying, time.Duration(i)*connectDelay) != nil || !c.hasUnclaimed() {
+			if wall.Sleep(ctx, time.Duration(i)*connectDelay) != nil || !c.hasUnclaimed() {
 				return
 			}
 			// The copy can do without this connection, as when the server has none to spare.
-			db, err := f.connect(copying)
+			db, err := f.connect(ctx)
 			if err != nil {
 				return
 			}
-			defer closeNow(db)
-			if importSnapshot(copying, db, snapshot) == nil {
-				c.work(copying, db)
-			}
-		})
-	}
-	if yields {
-		c.running.Go(func() {
-			for wall.Sleep(copying, maxBlocking) == nil {
-				// Canceling this query would close the feed's connection, so it has the outer
-				// context.
-				if err := c.checkBlocking(ctx); err != nil {
-					c.cancel(err)
-				}
+			defer release(db)
+			if importSnapshot(ctx, db, snapshot) == nil {
+				c.work(ctx, db)
 			}
 		})
 	}
@@ -175,27 +145,9 @@ func importSnapshot(ctx context.Context, db *pgx.Conn, name string) error {
 	return err
 }
 
-// checkBlocking returns errBlocking if a session has waited long for a lock of the copier. All
-// other statements on its table are then waiting too.
-func (c *copier) checkBlocking(ctx context.Context) error {
-	c.mu.Lock()
-	pids := c.pids
-	c.mu.Unlock()
-	c.querying.Lock()
-	defer c.querying.Unlock()
-	var blocking bool
-	err := c.queries.QueryRow(ctx, `select exists (select from pg_locks where case when not granted
-		and waitstart < clock_timestamp() - $2::text::interval then pg_blocking_pids(pid) && $1::int[] end)`,
-		pids, maxBlocking.String()).Scan(&blocking)
-	if blocking {
-		return errBlocking
-	}
-	return err
-}
-
-// stop closes the connections, and releases the blocks that were not taken. Current may be nil.
+// stop ends the reads, and releases the blocks that were not taken. Current may be nil.
 func (c *copier) stop(current *keyRange) {
-	c.cancel(context.Canceled)
+	c.session.stop()
 	c.running.Wait()
 	close(c.ranges)
 	current.release()
@@ -220,21 +172,20 @@ func (c *copier) hasUnclaimed() bool {
 
 // work reads ranges until there are no more, or one fails.
 func (c *copier) work(ctx context.Context, db *pgx.Conn) {
-	c.mu.Lock()
-	c.pids = append(c.pids, int32(db.PgConn().PID()))
-	c.mu.Unlock()
+	c.session.watch(db.PgConn().PID())
 	var table *tableCopy
 	var t *capture
 	for {
 		r := c.claim(ctx, db.PgConn())
 		if r == nil {
+			endTransaction(ctx, db)
 			return
 		}
 		if r.table != table {
 			table, t = r.table, r.table.model.fork()
 		}
 		if r.err == nil {
-			r.err = c.read(ctx, db.PgConn(), r, t)
+			r.err = c.read(ctx, r, t)
 		}
 		if r.rows != nil {
 			r.rows.stop()
@@ -245,6 +196,7 @@ func (c *copier) work(ctx context.Context, db *pgx.Conn) {
 		}
 		close(r.blocks)
 		if failed {
+			closeNow(db) // That ends its query.
 			return
 		}
 	}
@@ -267,9 +219,10 @@ func (c *copier) claim(ctx context.Context, db *pgconn.PgConn) *keyRange {
 	case <-ctx.Done():
 		return nil
 	}
-	if r.err = t.lock(ctx, db); r.err == nil {
-		r.err = c.admit(t.model, func(a admission) error { return t.startRange(ctx, db, a, r) })
-	}
+	r.rows, r.err = c.session.start(ctx, db, t.read, func(a admission) (q boundQuery, err error) {
+		q, r.last, err = t.nextRange(ctx, db, a)
+		return q, err
+	})
 	switch {
 	case r.err != nil:
 		c.tables = nil
@@ -279,40 +232,25 @@ func (c *copier) claim(ctx context.Context, db *pgconn.PgConn) *keyRange {
 	return r
 }
 
-// startRange chooses the next range, and starts its query.
-func (t *tableCopy) startRange(ctx context.Context, db *pgconn.PgConn, a admission, r *keyRange) error {
+// nextRange chooses the next range, and returns its query.
+func (t *tableCopy) nextRange(ctx context.Context, db *pgconn.PgConn, a admission) (
+	q boundQuery, isLast bool, err error) {
+	if t.whole != nil {
+		return t.whole(a), true, nil
+	}
 	end, err := t.endOfRange(ctx, db, a)
 	if err != nil {
-		return err
+		return q, false, err
 	}
 	rest, order := t.unclaimed, t.model.order
-	if r.last = end == nil; !r.last {
+	if end != nil {
 		rest += " and " + order.indexed().predicate("<=", end)
 		t.unclaimed, t.bound = order.indexed().predicate(">", end), end
 	}
 	if len(order) > 0 {
 		rest += " order by " + order.columns()
 	}
-	r.rows, err = a.query(quoteList(t.model.layout), rest).start(ctx, db)
-	return err
-}
-
-// lock blocks DDL on the table until a range has been read.
-//
-// DDL is not MVCC-safe: a table that was rewritten or replaced between the snapshot and the lock
-// looks empty, and the copy needs a newer snapshot.
-func (t *tableCopy) lock(ctx context.Context, db *pgconn.PgConn) error {
-	table := t.model.catalog.table
-	sql := fmt.Sprintf(`savepoint copy; %s; lock table %s in access share mode;
-		select %[3]s::regclass::oid <> %d or bool_or(coalesce(pg_relation_filenode(relid), 0)
-			is distinct from (select relfilenode from pg_class where oid = relid))
-		from (select relid from pg_partition_tree(%[3]s::regclass) union select %[3]s::regclass) t`,
-		setLockTimeout(maxBlocking), table.sql(), literal(table.sql()), table.oid)
-	results, err := db.Exec(ctx, sql).ReadAll()
-	if err == nil && string(results[len(results)-1].Rows[0][0]) == "t" {
-		return errRedefined
-	}
-	return err
+	return a.query(quoteList(t.model.layout), rest), end == nil, nil
 }
 
 // endOfRange returns the key at which the next range ends, or nil if it has the rest of the table.
@@ -336,12 +274,8 @@ func (t *tableCopy) endOfRange(ctx context.Context, db *pgconn.PgConn, a admissi
 	return end, t.model.at.Table.checkFields(result.FieldDescriptions)
 }
 
-// read decodes a range with t, and unlocks its table.
-func (c *copier) read(ctx context.Context, db *pgconn.PgConn, r *keyRange, t *capture) error {
-	// On an error, closing the connection ends the query.
-	if err := t.at.Table.checkFields(r.rows.fields); err != nil {
-		return err
-	}
+// read decodes a range with t.
+func (c *copier) read(ctx context.Context, r *keyRange, t *capture) error {
 	d := c.limits
 	key := make([][]byte, len(t.keyAt)) // of the last row, whose buffer the next message overwrites
 	send := func(last bool) error {
@@ -379,9 +313,6 @@ func (c *copier) read(ctx context.Context, db *pgconn.PgConn, r *keyRange, t *ca
 				return err
 			}
 		}
-	}
-	if _, err := db.Exec(ctx, "rollback to copy; release copy").ReadAll(); err != nil {
-		return err
 	}
 	if d.rows > 0 || r.last {
 		return send(r.last)

@@ -26,27 +26,30 @@ const (
 
 // copyTurn limits the time for which a copy keeps the log waiting.
 type copyTurn struct {
-	began      time.Time // when the log was paused
-	firstBlock time.Time
-	mayEnd     bool // see canTakeTurns
+	began       time.Time // when the log was paused
+	firstBlock  time.Time
+	hasFreeSlot bool // for the next snapshot
+
+	session  *readSession // of the copier
+	examined time.Time    // when isRenewed has last looked for new log
 }
 
-// canTakeTurns reports whether a copy can count on another snapshot. That needs a free slot, and on
-// a standby it waits for as long as the primary is idle. Temporary slots count as free, because that
-// of the current snapshot may not be gone yet.
-func (f *feed) canTakeTurns(ctx context.Context) (can bool, err error) {
+// hasFreeSlot reports whether a copy can count on another snapshot. Temporary slots count as free, because
+// that of the current snapshot may not be gone yet.
+func (f *feed) hasFreeSlot(ctx context.Context) (has bool, err error) {
 	err = f.queries.QueryRow(ctx, `select count(*) < current_setting('max_replication_slots')::int
-		from pg_replication_slots where not temporary`).Scan(&can)
+		from pg_replication_slots where not temporary`).Scan(&has)
 	if err != nil {
 		return false, fmt.Errorf("count the replication slots: %w", err)
 	}
-	return can && !f.server.Standby, nil
+	return has, nil
 }
 
-// takesTurns reports whether a copy delays complete tables, and can let them advance.
+// takesTurns reports whether a copy delays complete tables, and can let them advance. On a standby, the
+// next snapshot would wait for as long as the primary is idle.
 func (f *feed) takesTurns(turn *copyTurn) bool {
 	isWhole := func(t *capture) bool { return t.at.hasAllRows() }
-	return turn.mayEnd && slices.ContainsFunc(f.tables, isWhole) && f.copying()
+	return turn.hasFreeSlot && !f.server.Standby && slices.ContainsFunc(f.tables, isWhole) && f.copying()
 }
 
 // yield is called after each block of a table, and returns errRestart if the turn is over. While the
@@ -56,7 +59,7 @@ func (f *feed) yield(ctx context.Context, t *capture, rows int, turn *copyTurn) 
 	if isPaced {
 		t.PaceCopy(rows)
 	}
-	for !f.isOver(turn) {
+	for !f.isOver(ctx, turn) {
 		if !isPaced || !t.PaceCopy(0) {
 			return nil
 		}
@@ -71,7 +74,7 @@ func (f *feed) yield(ctx context.Context, t *capture, rows int, turn *copyTurn) 
 }
 
 // isOver reports whether the copy must let the log advance.
-func (f *feed) isOver(turn *copyTurn) bool {
+func (f *feed) isOver(ctx context.Context, turn *copyTurn) bool {
 	now := wall.Now()
 	if turn.firstBlock.IsZero() {
 		turn.firstBlock = now
@@ -79,8 +82,10 @@ func (f *feed) isOver(turn *copyTurn) bool {
 	setup, lasted := turn.firstBlock.Sub(turn.began), now.Sub(turn.firstBlock)
 	servesQueries := func(t *capture) bool { return t.at.hasAllRows() && !t.source.takesUpserts() }
 	switch {
-	case !f.takesTurns(turn):
+	case !f.copying():
 		return false
+	case !f.takesTurns(turn):
+		return f.isRenewed(ctx, turn)
 	case f.probes.Pending() != 0, f.partial:
 		return lasted > max(minProbedTurn, setup)
 	case slices.ContainsFunc(f.tables, servesQueries):
@@ -133,7 +138,13 @@ func (f *feed) copyTables(ctx context.Context, db *pgx.Conn, tables []*capture, 
 		return err
 	case errors.Is(err, errBadRepair):
 		return f.resnapshot(ctx, t, err.Error())
+	case errors.Is(err, errStalled):
+		return f.restart(ctx)
 	case errors.Is(err, errBlocking):
+		if t.at.Truncate && t.at.Copied > 0 {
+			f.log.Warn("a copy has given way to a migration, and starts over because the table has no key",
+				"table", t.source.Table)
+		}
 		return f.restart(ctx)
 	}
 	err = fmt.Errorf("copy table %s: %w", t.source.Table, t.source.redact(err))
@@ -155,12 +166,12 @@ func (f *feed) copyRows(ctx context.Context, db *pgx.Conn, tables []*capture, tu
 		}
 		copies = append(copies, f.newTableCopy(ctx, t))
 	}
-	// The copy of a table without a key would start over each time.
-	yields := !slices.ContainsFunc(tables, func(t *capture) bool { return len(t.order) == 0 })
-	c, err := f.startCopier(ctx, db, copies, yields)
+	c, err := f.startCopier(ctx, db, copies, copyConnections)
 	if err != nil {
 		return nil, err
 	}
+	turn.session = c.session
+	defer f.endRenewal()
 	return f.takeRanges(ctx, c, tables, turn)
 }
 
@@ -185,7 +196,10 @@ func (f *feed) takeRanges(ctx context.Context, c *copier, tables []*capture, tur
 					b.release()
 					return t, f.restart(ctx)
 				}
-				if err := f.takeBlock(ctx, t, b); err != nil {
+				endWait := c.limitStall(t)
+				err := f.takeBlock(ctx, t, b)
+				endWait()
+				if err != nil {
 					return t, err
 				}
 				if t.at.Truncate { // Without a key, the copy would start over.

@@ -380,8 +380,9 @@ func TestStandbyTakesNoTurns(t *testing.T) {
 	t.Parallel()
 	f := newMirrorRig(t, server.Get(t), users).connectedFeed()
 	f.server.Standby = true
-	if can, err := f.canTakeTurns(t.Context()); can || err != nil {
-		t.Errorf("canTakeTurns returns %v, %v", can, err)
+	f.tables[0].at.Copying = true
+	if f.takesTurns(&copyTurn{hasFreeSlot: true}) {
+		t.Error("the copy would give up its snapshot before it has the next one")
 	}
 }
 

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/jackc/pgx/v5"
@@ -52,7 +51,7 @@ func (s Source) diagnose(ctx context.Context, db *pgx.Conn, req connectors.Descr
 
 // feedToCheck returns a feed for the table's committed position, which is never run.
 func (s Source) feedToCheck(db *pgx.Conn, req connectors.DescribeRequest) *feed {
-	// The columns that the job reads are not known yet, so openSample compares them.
+	// The columns that the job reads are not known yet, so openCurrent compares them.
 	table := connectors.CapturedTable{Name: req.Source, Source: s, Schema: arrow.NewSchema(nil, nil),
 		SkipLost: req.SkipLost}
 	if req.Known != nil && len(req.Known.Splits) > 0 {
@@ -118,111 +117,4 @@ func (s Source) checkFirstStart(ctx context.Context, db *pgx.Conn, c *catalog, s
 		dryrun.Note(ctx, "replication slot %s does not exist, so the job will create it", slot)
 	}
 	return f.err(" as an administrator")
-}
-
-// sampleReader reads a table with a plain query, which needs neither a slot nor a publication.
-type sampleReader struct {
-	feed *feed
-	rows *rowStream // nil after the last row
-}
-
-func openSample(ctx context.Context, req connectors.OpenRequest, table connectors.CapturedTable) (connectors.Reader,
-	error) {
-	table.Name = req.Source
-	f := newFeed(logRequest(req, table))
-	committed, err := decodePosition(table.Position)
-	if err != nil {
-		return nil, err
-	}
-	db, err := f.db.connect(ctx)
-	if err != nil {
-		return nil, err
-	}
-	f.server.Started = serverOf(db.PgConn())
-	t := f.tables[0]
-	c, err := t.source.readCatalog(ctx, db, req.Source)
-	if err == nil && committed.follows() && committed.Table != nil && !t.source.mirrors() {
-		err = t.compare(committed.Table, c)
-	}
-	if err == nil && c.ForeignCode != "" {
-		err = invalid("table %s cannot be read, because %s", t.source.Table, c.ForeignCode)
-	}
-	if err == nil && t.source.mirror != nil && table.Described != nil {
-		err = t.checkDescribed(ctx, db, c)
-	}
-	for _, name := range t.columns {
-		if err == nil && c.column(name) == nil {
-			err = invalid("table %s has no column %q", t.source.Table, name)
-		}
-	}
-	if err != nil {
-		closeNow(db)
-		return nil, t.source.Capabilities().Advise(err, req.Source)
-	}
-	f.queries, t.at = db, position{Copying: true}
-	t.define(&c.definition, c)
-	t.setLayout(t.columns)
-	r := &sampleReader{feed: f}
-	if err := r.start(ctx, t); err != nil {
-		_ = r.Close() // never fails
-		return nil, fmt.Errorf("read table %s: %w", t.source.Table, err)
-	}
-	return r, nil
-}
-
-// checkDescribed fails if a name now denotes another column than was described, which may be an excluded one.
-func (t *capture) checkDescribed(ctx context.Context, db *pgx.Conn, c *catalog) error {
-	incarnation, err := incarnationOf(ctx, db)
-	if err != nil {
-		return err
-	}
-	now := c.objectIDs(incarnation, t.source.Table).identity(connectors.Identity{})
-	return compareIdentities(connectors.IdentityOf(t.Described), now, t.Schema)
-}
-
-// start starts the query. The check has its own connection, so that its lock does not last until the last row.
-func (r *sampleReader) start(ctx context.Context, t *capture) error {
-	checker, err := r.feed.connect(ctx)
-	if err != nil {
-		return err
-	}
-	defer closeNow(checker)
-	return t.reading().admit(ctx, checker, lockTimeout, func(a admission) (err error) {
-		r.rows, err = a.query(quoteList(t.columns), "true").start(ctx, r.feed.queries.PgConn())
-		if err == nil && t.source.mirror != nil {
-			return t.catalog.checkFields(r.rows.fields)
-		}
-		return err
-	})
-}
-
-// Read implements connectors.Reader.
-func (r *sampleReader) Read(ctx context.Context) (connectors.Chunk, error) {
-	if r.rows == nil {
-		return connectors.Chunk{}, io.EOF
-	}
-	f, t := r.feed, r.feed.tables[0]
-	var row tuple
-	for f.rows, f.bytes = 0, 0; !f.full(); {
-		values, ok, err := r.rows.next()
-		if err != nil {
-			return connectors.Chunk{}, err
-		} else if !ok {
-			r.rows.stop()
-			r.rows = nil
-			break
-		}
-		row.setNullable(values)
-		f.appendRow(t, connectors.OpInsert, &row)
-	}
-	return t.chunk(ctx, t.at.encodeShared())
-}
-
-// Close implements connectors.Reader.
-func (r *sampleReader) Close() error {
-	if r.rows != nil {
-		r.rows.stop()
-	}
-	closeNow(r.feed.queries)
-	return nil
 }

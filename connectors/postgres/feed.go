@@ -71,6 +71,7 @@ type feed struct {
 	queries     *pgx.Conn                     // for queries
 	stream      *logConn                      // for the log; nil while it is not being read
 	paused      *pausedStream                 // may be nil; it outlives a session that ends with errRestart
+	renewal     *renewal                      // likewise
 
 	confirmation confirmation
 
@@ -128,6 +129,7 @@ func (f *feed) run(ctx context.Context) {
 			continue
 		}
 		f.closePaused(ctx)
+		f.dropRenewal()
 		if errors.Is(err, connectors.ErrReplan) {
 			f.err = err
 			return
@@ -189,6 +191,7 @@ func (f *feed) read(ctx context.Context) error {
 			return err
 		}
 	}
+	f.dropRenewal() // Its tables have been postponed.
 	if err := f.markSlot(ctx); err != nil {
 		return err
 	}
@@ -341,9 +344,7 @@ func (f *feed) deliver(ctx context.Context, chunks []connectors.Chunk) (err erro
 			keepalive.Stop()
 			err = ctx.Err()
 		case <-keepalive.C:
-			if f.stream != nil {
-				err = f.sendStatus(ctx)
-			}
+			err = f.keepAlive(ctx)
 		}
 	}
 	d.release()

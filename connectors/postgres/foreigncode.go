@@ -281,6 +281,14 @@ func (e equality) of(a, b string) string {
 	return fmt.Sprintf("%s::%s %s %s::%[2]s", a, e.Type, e.Operator, b)
 }
 
+// ofAny is like of for the elements of an array.
+func (e equality) ofAny(value, array string) string {
+	if e.Operator == "" {
+		return value + " = any (" + array + ")"
+	}
+	return fmt.Sprintf("%s::%s %s any (%s::%[2]s[])", value, e.Type, e.Operator, array)
+}
+
 // noteSuperuser warns in the output of the check command if the job connects as a superuser.
 func noteSuperuser(ctx context.Context, db querier) {
 	if !dryrun.Checking(ctx) {

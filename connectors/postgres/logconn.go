@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgproto3"
 )
@@ -19,6 +20,8 @@ type logConn struct {
 	// The server describes a table or a partition only once, unless DDL changes it.
 	relations   map[uint32]relation // the last description of each table, by OID
 	partitioned map[uint32]bool     // the OIDs of the partitions that it has described, and of their tables
+
+	isAbandoned bool // the feed has closed it, because the server was trying to
 
 	unread []byte // a message that has been received, but belongs after the end of the stream
 }
@@ -61,20 +64,55 @@ type pausedStream struct {
 	stopKeepalives func() // returns once the connection is no longer in use
 }
 
-// maxPause bounds the life of a paused connection. While its buffers are full, the server cannot end
-// it. A shutdown would wait for it, and so would a checkpoint that enforces max_slot_wal_keep_size.
+// isEnding reports whether the server is trying to end a connection that nobody reads. With full buffers, its
+// process hangs in sending the reason, which is its only blocking write. A shutdown waits for that process, and
+// so does a checkpoint that enforces max_slot_wal_keep_size, or a standby that must replay a conflicting record.
+// A shutdown ends db first, so a failure of the query counts too.
+func (c *logConn) isEnding(ctx context.Context, db *pgx.Conn) bool {
+	var isEnding bool
+	err := db.QueryRow(ctx, `select exists (select from pg_stat_activity where pid = $1 and wait_event = 'ClientWrite')`,
+		int64(c.PID())).Scan(&isEnding)
+	return isEnding || err != nil
+}
+
+// keepAlive is called periodically while the stream waits for the job.
+func (f *feed) keepAlive(ctx context.Context) error {
+	switch c := f.stream; {
+	case c == nil, c.isAbandoned:
+		return nil
+	case c.isEnding(ctx, f.queries):
+		c.isAbandoned = true
+		_ = c.Close(ctx) // The server reads nothing more.
+		return nil
+	}
+	return f.sendStatus(ctx)
+}
+
+// maxPause bounds the life of a paused connection, which occupies one of the server's max_wal_senders.
 const maxPause = 30 * time.Second
 
 // pause keeps the connection of a stream that has ended between two transactions, for up to maxPause.
 func (f *feed) pause(ctx context.Context, conn *logConn) {
-	ctx, cancel := context.WithCancel(ctx)
+	paused, cancel := context.WithCancel(ctx)
 	stopped := make(chan struct{})
+	d, server, began := f.db, f.server.Started, wall.Now()
+	mustClose := func() bool {
+		if wall.Now().Sub(began) < minTurn+statusInterval { // A usual turn needs no further connection.
+			return false
+		}
+		db, err := d.connectTo(paused, server)
+		if err != nil {
+			return paused.Err() == nil && sqlState(err) != tooManyConnections
+		}
+		defer release(db)
+		return conn.isEnding(ctx, db)
+	}
 	go func() {
 		defer close(stopped)
 		// Without these, the server would close the connection after wal_sender_timeout.
-		for began := wall.Now(); wall.Sleep(ctx, statusInterval) == nil; {
+		for wall.Sleep(paused, statusInterval) == nil {
 			conn.queueStatus(0, false)
-			if conn.Frontend().Flush() != nil || wall.Now().Sub(began) >= maxPause {
+			if conn.Frontend().Flush() != nil || wall.Now().Sub(began) >= maxPause || mustClose() {
 				_ = conn.Close(ctx) // The next stream connects again.
 				return
 			}

@@ -156,3 +156,60 @@ func TestRestoreThatUndoesACopiedRowIsNoticed(t *testing.T) {
 		t.Errorf("the error is %v, want one for a log that has diverged", err)
 	}
 }
+
+// stallStream fills the buffers of the stream, which the rig does not read.
+func (m *mirrorRig) stallStream(table string) {
+	m.t.Helper()
+	tier.Wait(m.t, "full buffers", func() bool {
+		m.Exec("insert into " + table + " select n + i from generate_series(1, 1000) i, " +
+			"(select coalesce(max(id), 0) from " + table + ") last(n)")
+		return m.Int(`select count(*) from pg_stat_replication join pg_stat_activity using (pid)
+			where wait_event = 'WalSenderWriteData' and pg_current_wal_lsn() - sent_lsn > 16e6`) > 0
+	})
+}
+
+func TestStalledStreamDoesNotHoldUpTheServer(t *testing.T) {
+	const wide = `create table wide (id int primary key, body text default repeat('x', 4000));
+		alter table wide alter body set storage plain`
+	// The checkpoint waits until the process of the stream has released the slot.
+	invalidate := func(m *mirrorRig, _ *servertest.Postgres) {
+		m.Exec("alter system set max_slot_wal_keep_size = '1MB'", "select pg_reload_conf()")
+		tier.Wait(m.t, "the slot to be invalidated", func() bool {
+			m.Exec("create table filler (); drop table filler", "select pg_switch_wal()",
+				"set statement_timeout = '20s'", "checkpoint")
+			return m.Int("select count(*) from pg_replication_slots where wal_status = 'lost' and not active") == 1
+		})
+	}
+	shutDown := func(m *mirrorRig, own *servertest.Postgres) {
+		own.ShutDown(m.t, 20*time.Second)
+		if err := own.Resume(); err != nil {
+			m.t.Fatal(err)
+		}
+		m.expect()
+	}
+	for name, c := range map[string]struct {
+		isPaused bool
+		end      func(*mirrorRig, *servertest.Postgres)
+	}{
+		"checkpoint":               {false, invalidate},
+		"shutdown":                 {false, shutDown},
+		"checkpoint during a copy": {true, invalidate},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			own := servertest.StartPostgres(t)
+			m := newMirrorRig(t, own, wide, "create table beat (id int primary key)")
+			m.comparesOnly = []string{"id"}
+			if c.isPaused {
+				m.Exec(bigTable, "analyze")
+				m.maxRows = 2
+				m.stall("big")
+				m.probe(20 * time.Millisecond)
+			} else {
+				m.expect()
+			}
+			m.stallStream("wide")
+			c.end(m, own)
+		})
+	}
+}

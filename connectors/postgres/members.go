@@ -64,6 +64,7 @@ func (f *feed) publishMirrored(ctx context.Context, tables []*capture) error {
 			if f.lsn != 0 { // other tables are waiting
 				wait = min(wait, f.publishingWait(ctx, c.OID))
 			}
+			f.dropRenewal()
 			err = publishSafely(ctx, f.queries, c.table, fmt.Sprintf("%s; alter publication %s add table only %s; %s",
 				setLockTimeout(wait), identifier(m.publication), c.table.sql(), setLockTimeout(briefWait)))
 			outcomes[m] = err

@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strconv"
@@ -24,25 +25,32 @@ func (s *Sink) ScanRows(ctx context.Context, t rowhash.Table, ranges []rowhash.R
 	if err != nil {
 		return 0, markTransient(err)
 	}
-	result, err := boundQuery{sql: query}.start(ctx, db.PgConn())
+	observer, err := s.database().connectSink(ctx)
 	if err != nil {
-		return 0, markTransient(fmt.Errorf("read table %s: %w", s.Table, err))
+		return 0, err
 	}
-	defer result.stop()
+	defer release(observer.Conn)
+	session, ctx := startReading(ctx, observer)
+	defer session.stop()
+	var pid int32 // A pooler invents the one of the connection.
+	if err := db.QueryRow(ctx, "select pg_backend_pid()").Scan(&pid); err != nil {
+		return 0, markTransient(err)
+	}
+	session.watch(uint32(pid))
 	rows := rowhash.NewBuffer(t, visit)
-	for ; ; read++ {
-		values, ok, err := result.next()
-		if err != nil {
-			return read, markTransient(fmt.Errorf("read table %s: %w", s.Table, err))
-		} else if !ok {
-			return read, rows.Flush()
-		}
-		appendCells(rows, t, parsers, values)
-		version, _ := strconv.ParseUint(string(values[len(t.Columns)]), 10, 32) // the server has sent an xid
-		if err := rows.EndRow(version); err != nil {
-			return read, err
-		}
+	result, err := boundQuery{sql: query}.start(ctx, db.PgConn(), "rollback")
+	if err == nil {
+		err = result.each(func(values [][]byte) error {
+			read++
+			appendCells(rows, t, parsers, values)
+			version, _ := strconv.ParseUint(string(values[len(t.Columns)]), 10, 32) // the server has sent an xid
+			return rows.EndRow(version)
+		})
 	}
+	if err != nil {
+		return read, markTransient(fmt.Errorf("read table %s: %w", s.Table, cmp.Or(context.Cause(ctx), err)))
+	}
+	return read, rows.Flush()
 }
 
 // prepareScan begins the transaction of ScanRows, and returns its query and the parsers of the

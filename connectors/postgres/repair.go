@@ -1,13 +1,13 @@
 package postgres
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"slices"
 	"strings"
 
 	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/sabot-stream/sabot/arrow/calendar"
 	"github.com/sabot-stream/sabot/arrow/text"
@@ -124,7 +124,7 @@ func (f *feed) deleteMissing(ctx context.Context, db *pgx.Conn, t *capture) erro
 			return err
 		}
 	}
-	existing, err := f.existingKeys(ctx, db.PgConn(), t)
+	existing, err := f.existingKeys(ctx, db, t)
 	if err != nil {
 		return err
 	}
@@ -160,31 +160,17 @@ func (f *feed) flushRowsOf(ctx context.Context, t, fork *capture) error {
 
 // existingKeys returns the keys of the rows that a repair replaces, with a NUL between their
 // values.
-func (f *feed) existingKeys(ctx context.Context, db *pgconn.PgConn, t *capture) (map[string]bool, error) {
-	if err := f.newTableCopy(ctx, t).lock(ctx, db); err != nil {
-		return nil, err
+func (f *feed) existingKeys(ctx context.Context, db *pgx.Conn, t *capture) (map[string]bool, error) {
+	query := func(a admission) boundQuery {
+		return a.query(quoteList(t.at.Table.Key), t.at.Table.keyIn(t.repairedKeys()))
 	}
-	var result *pgconn.Result
-	err := t.reading().admit(ctx, f.queries, rivalLockWait, func(a admission) error {
-		result = a.query(quoteList(t.at.Table.Key), t.at.Table.keyIn(t.repairedKeys())).run(ctx, db)
-		return result.Err
+	existing := map[string]bool{}
+	err := t.reading().scan(ctx, f.queries, db, query, func(key [][]byte) error {
+		existing[string(bytes.Join(key, []byte{0}))] = true
+		return nil
 	})
 	if strings.HasPrefix(sqlState(err), "22") { // as for a character that the database's encoding lacks
 		return nil, errBadRepair
-	} else if err != nil {
-		return nil, err
 	}
-	if err := t.at.Table.checkFields(result.FieldDescriptions); err != nil {
-		return nil, err
-	}
-	existing := make(map[string]bool, len(result.Rows))
-	key := make([]string, len(t.at.Table.Key))
-	for _, row := range result.Rows {
-		for i, value := range row {
-			key[i] = string(value)
-		}
-		existing[strings.Join(key, "\x00")] = true
-	}
-	_, err = db.Exec(ctx, "rollback to copy; release copy").ReadAll()
 	return existing, err
 }

@@ -2,10 +2,10 @@ package postgres
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/jackc/pgx/v5"
 )
@@ -91,9 +91,8 @@ func (r risks) readProblem() string {
 	return ""
 }
 
-// rivalLockWait is how long a copy waits for the lock against rivals. Autovacuum gives way after the
-// server's deadlock_timeout, which defaults to a second. DDL may be waiting for the copy meanwhile.
-const rivalLockWait = 2 * time.Second
+// errVacuum is wrapped by the error for a table that cannot be locked against its rivals for now.
+var errVacuum = errors.New("wait for a vacuum or DDL to end")
 
 // beginner is a connection, or a transaction on one.
 type beginner interface {
@@ -101,43 +100,61 @@ type beginner interface {
 	Begin(context.Context) (pgx.Tx, error)
 }
 
-// tableRead is a table that a source is about to read.
-type tableRead struct {
-	catalog  *catalog
-	compared []string // as in tableUse
-	trust    []string
-}
-
-func (t *capture) reading() tableRead { return tableRead{t.catalog, t.at.Table.Key, t.source.Trust} }
-
-// admit checks the table for foreign code, and calls plan, which must return once the server has planned
-// the queries that read the table. It returns errRedefined if the table must no longer be read.
-//
-// Db must not be in the transaction of a snapshot, which does not see the catalog that the planner uses.
-// Admit waits for a lock for at most the given time.
-func (t tableRead) admit(ctx context.Context, db beginner, wait time.Duration, plan func(admission) error) error {
-	found, err := t.findRisks(ctx, db)
-	if err != nil {
-		return err
-	}
-	if i := slices.IndexFunc(found.rivals, rival.isLoose); i < 0 || !found.rivals[i].MayLock {
-		return plan(t.admission(found.rivals))
-	}
-	return pgx.BeginFunc(ctx, db, func(tx pgx.Tx) error {
-		lock := "lock table " + t.catalog.table.sql() + " in share update exclusive mode"
-		if _, err := tx.Exec(ctx, setLockTimeout(wait)+"; "+lock); err != nil {
-			return fmt.Errorf("wait for a vacuum or DDL to end, because role %s is not trusted: %w",
-				found.rivals[0].Role, err)
+// admitAll implements readSession.admit. It returns errRedefined if a table must no longer be read.
+func admitAll(ctx context.Context, db beginner, tables []tableRead, plan func([]admission) error) error {
+	var tx pgx.Tx // It holds the locks, and so begins only with the first.
+	defer func() {
+		if tx != nil {
+			_ = tx.Rollback(ctx) // If that fails, it closes the connection.
 		}
-		if found, err = t.findRisks(ctx, tx); err != nil {
+	}()
+	admitted := make([]admission, len(tables))
+	for n, t := range tables {
+		found, err := t.findRisks(ctx, db)
+		if err != nil {
 			return err
 		}
-		// The name may have led to another table while it was being locked.
-		if i := slices.IndexFunc(found.rivals, rival.isLoose); i >= 0 {
-			return fmt.Errorf("%w: %s", errRedefined, found.rivals[i].problem())
+		if i := slices.IndexFunc(found.rivals, rival.isLoose); i >= 0 && found.rivals[i].MayLock {
+			if tx == nil {
+				if tx, err = db.Begin(ctx); err != nil {
+					return err
+				}
+			}
+			if found, err = t.shutOut(ctx, tx, found.rivals[i]); err != nil {
+				return err
+			}
 		}
-		return plan(t.admission(found.rivals))
-	})
+		admitted[n] = t.admission(found.rivals)
+	}
+	return plan(admitted)
+}
+
+// yieldToVacuum limits the wait for a lock. The server cancels an autovacuum once a session has waited
+// for it for deadlock_timeout.
+var yieldToVacuum = fmt.Sprintf(`select set_config('lock_timeout', greatest(1, least(%d,
+	extract(epoch from current_setting('deadlock_timeout')::interval) * 1000 / 2))::int::text, true)`,
+	maxBlocking.Milliseconds())
+
+// shutOut locks the table against its rivals, and returns the risks that it has then.
+func (t tableRead) shutOut(ctx context.Context, tx pgx.Tx, r rival) (risks, error) {
+	wait := yieldToVacuum
+	if t.interruptsVacuum {
+		wait = setLockTimeout(vacuumWait)
+	}
+	_, err := tx.Exec(ctx, fmt.Sprintf("%s; %s; lock table %s in share update exclusive mode", endIfFrozen, wait,
+		t.catalog.table.sql()))
+	if sqlState(err) == lockNotAvailable {
+		return risks{}, fmt.Errorf("%w: %w. The job needs this lock because role %s is not trusted. To avoid it, "+
+			"connect as a user who may only select from the table", errVacuum, err, r.Role)
+	} else if err != nil {
+		return risks{}, err
+	}
+	found, err := t.findRisks(ctx, tx)
+	// The name may have led to another table while it was being locked.
+	if i := slices.IndexFunc(found.rivals, rival.isLoose); err == nil && i >= 0 {
+		err = fmt.Errorf("%w: %s", errRedefined, found.rivals[i].problem())
+	}
+	return found, err
 }
 
 // findRisks returns the risks from untrusted roles, and errRedefined if they forbid reading the table.

@@ -21,15 +21,16 @@ func (q boundQuery) run(ctx context.Context, conn *pgconn.PgConn) *pgconn.Result
 
 // rowStream is the result of a running query. After an error, its connection can only be closed.
 type rowStream struct {
-	conn   *pgconn.PgConn
-	fields []pgconn.FieldDescription
-	stop   func() bool // detaches the context
+	conn       *pgconn.PgConn
+	fields     []pgconn.FieldDescription
+	stop       func() bool // detaches the context
+	unanswered int         // the number of requests for which the server has yet to report that it is ready
 }
 
 // start returns as soon as the server has planned the query. ExecParams would also wait for the first
 // rows, which may need a sort of the whole table. The connection is closed if ctx ends before the caller
-// has called stop.
-func (q boundQuery) start(ctx context.Context, conn *pgconn.PgConn) (*rowStream, error) {
+// has called stop. The server runs the statements in then, which may be empty, right after the last row.
+func (q boundQuery) start(ctx context.Context, conn *pgconn.PgConn, then string) (*rowStream, error) {
 	socket := conn.Conn()
 	s := &rowStream{conn: conn, stop: context.AfterFunc(ctx, func() { socket.Close() })}
 	out := conn.Frontend()
@@ -39,6 +40,8 @@ func (q boundQuery) start(ctx context.Context, conn *pgconn.PgConn) (*rowStream,
 	out.Send(&pgproto3.Flush{})
 	out.SendExecute(&pgproto3.Execute{})
 	out.SendSync(&pgproto3.Sync{})
+	out.SendQuery(&pgproto3.Query{String: then})
+	s.unanswered = 2
 	err := out.Flush()
 	for err == nil {
 		var message pgproto3.BackendMessage
@@ -74,7 +77,23 @@ func (s *rowStream) next() (values [][]byte, ok bool, err error) {
 		case *pgproto3.DataRow:
 			return m.Values, true, nil
 		case *pgproto3.ReadyForQuery:
-			return nil, false, nil
+			if s.unanswered--; s.unanswered == 0 {
+				return nil, false, nil
+			}
+		}
+	}
+}
+
+// each passes the remaining rows to visit, and stops the stream.
+func (s *rowStream) each(visit func([][]byte) error) error {
+	defer s.stop()
+	for {
+		values, ok, err := s.next()
+		if err != nil || !ok {
+			return err
+		}
+		if err := visit(values); err != nil {
+			return err
 		}
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/connectors/internal/endprobe"
 	"github.com/sabot-stream/sabot/connectors/internal/plancheck"
 )
 
@@ -36,20 +37,25 @@ func (f *feed) snapshot(ctx context.Context) error {
 	if len(tables) == 0 { // all have been postponed
 		return nil
 	}
-	db, err := f.connect(ctx)
-	if err != nil {
+	var db *pgx.Conn
+	var p *pendingSnapshot
+	if r := f.takeRenewal(tables); r != nil {
+		db, p = r.db, r.pendingSnapshot
+	} else if db, err = f.connect(ctx); err != nil {
 		return err
 	}
-	defer closeNow(db)
+	defer release(db)
+	if p == nil {
+		p = f.newPendingSnapshot()
+	}
 	turn := &copyTurn{began: f.began}
-	probe := f.probes.Begin() // the snapshot follows all earlier commits
 	if f.lsn == 0 {
 		if err := f.beginAtSnapshot(ctx, db, slot); err != nil {
 			return err
 		}
 		f.history = historyAt(f.server.origin, f.lsn)
 	} else {
-		if err := f.followToSnapshot(ctx, db, turn); errors.Is(err, errNoFreeSlot) {
+		if err := f.followToSnapshot(ctx, db, p, turn); errors.Is(err, errNoFreeSlot) {
 			return cmp.Or(f.postponeAll(tables, err), errRestart)
 		} else if err != nil {
 			return err
@@ -64,9 +70,9 @@ func (f *feed) snapshot(ctx context.Context) error {
 		return err
 	}
 	if slices.ContainsFunc(tables, (*capture).wantsRows) { // otherwise there may be no snapshot
-		f.answer(probe)
+		f.answer(p.probe)
 	}
-	if turn.mayEnd, err = f.canTakeTurns(ctx); err != nil {
+	if turn.hasFreeSlot, err = f.hasFreeSlot(ctx); err != nil {
 		return err
 	}
 	if err := f.copyTables(ctx, db, tables, turn); err != nil {
@@ -96,7 +102,7 @@ func (f *feed) beginAtSnapshot(ctx context.Context, db *pgx.Conn, slot slotState
 		f.lsn = slot.confirmed // without a copy, a slot created by the user marks the start
 		return nil
 	}
-	if f.lsn, err = f.beginSnapshot(ctx, db, slot.exists, false); err != nil || !slot.exists {
+	if f.lsn, err = f.awaitSnapshot(ctx, db, slot.exists, false); err != nil || !slot.exists {
 		return err
 	}
 	return f.takeOverSlot(ctx, f.lsn)
@@ -107,12 +113,19 @@ func (f *feed) beginAtSnapshot(ctx context.Context, db *pgx.Conn, slot slotState
 // LSN right after it has written it, so the stream trails the end of the log by feed.patience. If
 // it passes the snapshot all the same, the feed takes another one with twice the patience.
 type pendingSnapshot struct {
-	done chan struct{} // closed once at and err are set
-	at   lsn
-	err  error
+	probe endprobe.ID // which it answers, because it follows all earlier commits
+
+	done    chan struct{} // closed once the next three fields are set
+	through int64         // the server's time before it began; see serverTime
+	at      lsn
+	err     error
 
 	isReady bool // the feed has seen done
 	cleared lsn  // the stream may advance up to here
+}
+
+func (f *feed) newPendingSnapshot() *pendingSnapshot {
+	return &pendingSnapshot{probe: f.probes.Begin(), done: make(chan struct{})}
 }
 
 // await waits for the snapshot for at most the given time.
@@ -126,23 +139,23 @@ func (p *pendingSnapshot) await(d time.Duration) {
 	}
 }
 
-// followToSnapshot opens a snapshot on db, and delivers the log up to its LSN, so that earlier rows
-// and newly copied rows belong to the same state of the database.
-func (f *feed) followToSnapshot(ctx context.Context, db *pgx.Conn, turn *copyTurn) error {
-	through, err := f.serverTime(ctx)
-	if err != nil {
-		return err
+// followToSnapshot opens a snapshot on db, unless p has one from a renewal. It delivers the log up to its
+// LSN, so that earlier rows and newly copied rows belong to the same state of the database.
+func (f *feed) followToSnapshot(ctx context.Context, db *pgx.Conn, p *pendingSnapshot, turn *copyTurn) (err error) {
+	if p.at == 0 {
+		if p.through, err = f.serverTime(ctx, f.queries); err != nil {
+			return err
+		}
+		attempt, cancel := context.WithCancel(ctx)
+		go func() {
+			defer close(p.done)
+			p.at, p.err = f.awaitSnapshot(attempt, db, true, true)
+		}()
+		defer func() {
+			cancel()
+			<-p.done
+		}()
 	}
-	p := &pendingSnapshot{done: make(chan struct{})}
-	attempt, cancel := context.WithCancel(ctx)
-	go func() {
-		defer close(p.done)
-		p.at, p.err = f.beginSnapshot(attempt, db, true, true)
-	}()
-	defer func() {
-		cancel()
-		<-p.done
-	}()
 	p.await(f.patience)
 	isLate, streamed := !p.isReady, wall.Now()
 	if p.isReady && p.err != nil {
@@ -159,7 +172,7 @@ func (f *feed) followToSnapshot(ctx context.Context, db *pgx.Conn, turn *copyTur
 			return err
 		}
 	}
-	f.through, f.hasHeartbeat = max(f.through, through), true
+	f.through, f.hasHeartbeat = max(f.through, p.through), true
 	return f.flush(ctx)
 }
 
@@ -233,6 +246,7 @@ func (f *feed) prepare(ctx context.Context) (slotState, error) {
 			return slot, plancheck.Blame(t.Name, err)
 		}
 		if sql := t.source.publishTable(c); sql != "" {
+			f.dropRenewal()
 			err := publishSafely(ctx, f.queries, c.table, setLockTimeout(f.publishingWait(ctx, c.OID))+"; "+sql)
 			if sqlState(err) == uniqueViolation || sqlState(err) == duplicateObject {
 				return slot, errRestart // another job was faster
@@ -247,21 +261,9 @@ func (f *feed) prepare(ctx context.Context) (slotState, error) {
 	return slot, f.publishMirrored(ctx, mirrored)
 }
 
-// beginSnapshot opens a transaction on db that sees exactly the transactions that commit before the
-// returned LSN. Only the creation of a slot provides such a snapshot, so a temporary slot is used
-// if the job has its own. followsLog says whether the feed reads the log meanwhile.
-func (f *feed) beginSnapshot(ctx context.Context, db *pgx.Conn, temporary, followsLog bool) (at lsn, err error) {
-	conn, err := f.replication(ctx)
-	if err != nil {
-		return 0, err
-	}
-	defer conn.Close(ctx)
-	name, options := identifier(f.slot), ""
-	if temporary {
-		name = identifier(slotName("sabot_snapshot_"+wall.Random(8))) + " TEMPORARY"
-	} else if hasFailoverSlots(f.server.version, f.server.Standby) {
-		options = " (FAILOVER true)"
-	}
+// awaitSnapshot is beginSnapshot for a copy that cannot continue without it. followsLog says whether the
+// feed reads the log meanwhile.
+func (f *feed) awaitSnapshot(ctx context.Context, db *pgx.Conn, temporary, followsLog bool) (lsn, error) {
 	waiting := "the snapshot is waiting for open transactions on the server to end"
 	if f.server.Standby {
 		waiting = "the snapshot is waiting for the primary to log its open transactions; if the primary is idle, " +
@@ -274,11 +276,30 @@ func (f *feed) beginSnapshot(ctx context.Context, db *pgx.Conn, temporary, follo
 		f.waiting.Store(&connectors.Outage{Since: wall.Now(), Err: errors.New(waiting), OfCopy: followsLog})
 		close(warned)
 	})
-	row, err := queryText(ctx, conn, "CREATE_REPLICATION_SLOT "+name+" LOGICAL pgoutput"+options, 3)
+	at, err := f.beginSnapshot(ctx, db, temporary)
 	if !slow.Stop() {
 		<-warned
 		f.waiting.Store(nil)
 	}
+	return at, err
+}
+
+// beginSnapshot opens a transaction on db that sees exactly the transactions that commit before the
+// returned LSN. Only the creation of a slot provides such a snapshot, so a temporary slot is used
+// if the job has its own.
+func (f *feed) beginSnapshot(ctx context.Context, db *pgx.Conn, temporary bool) (at lsn, err error) {
+	conn, err := f.replication(ctx)
+	if err != nil {
+		return 0, err
+	}
+	defer conn.Close(ctx)
+	name, options := identifier(f.slot), ""
+	if temporary {
+		name = identifier(slotName("sabot_snapshot_"+wall.Random(8))) + " TEMPORARY"
+	} else if hasFailoverSlots(f.server.version, f.server.Standby) {
+		options = " (FAILOVER true)"
+	}
+	row, err := queryText(ctx, conn, "CREATE_REPLICATION_SLOT "+name+" LOGICAL pgoutput"+options, 3)
 	switch {
 	case sqlState(err) == limitExceeded:
 		return 0, errNoFreeSlot

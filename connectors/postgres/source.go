@@ -194,7 +194,7 @@ func (s Source) Open(ctx context.Context, req connectors.OpenRequest) (connector
 	table := connectors.CapturedTable{Name: string(req.Split.ID), Source: s, Schema: req.Schema, Position: req.Position}
 	table.Described = req.Described
 	if dryrun.Active(ctx) {
-		return openSample(ctx, req, table)
+		return openCurrent(ctx, req, table)
 	}
 	r, err := newReader(logRequest(req, table))
 	if err != nil {

@@ -20,6 +20,7 @@ const (
 	uniqueViolation        = "23505"
 	exclusionViolation     = "23P01"
 	readOnlyTransaction    = "25006"
+	idleInTransaction      = "25P03"
 	unknownDatabase        = "3D000"
 	insufficientPrivilege  = "42501"
 	undefinedColumn        = "42703"
@@ -59,7 +60,7 @@ func transient(err error) bool {
 		return wrongRole || errors.Is(err, pgconn.ErrConnClosed) || connectors.IsTransient(err)
 	case code == limitExceeded: // a setting, unlike the other shortages of its class
 		return false
-	case code == lockNotAvailable, code == objectInUse:
+	case code == lockNotAvailable, code == objectInUse, code == idleInTransaction:
 		return true
 	default:
 		// A broken connection (08), a deadlock or a conflict with recovery (40), a shortage of

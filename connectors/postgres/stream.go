@@ -10,9 +10,11 @@ import (
 	"slices"
 	"time"
 
+	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgproto3"
 
+	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/internal/logfeed"
 )
@@ -116,6 +118,8 @@ func (s *logStream) run(ctx context.Context) (err error) {
 	}
 	var refusal *pgconn.PgError
 	switch err = s.receive(ctx); {
+	case conn.isAbandoned && (errors.Is(err, errCaughtUp) || sabot.KindOf(err) == sabot.Internal):
+		return retry("the server has ended the stream of replication slot %s", f.slot)
 	case errors.Is(err, errCaughtUp):
 		return f.sendStatus(ctx) // The stream may have been too short for a periodic status.
 	case s.snapshot != nil && s.snapshot.isReady && s.snapshot.err != nil: // the log is not at fault
@@ -281,7 +285,7 @@ func (s *logStream) announce(ctx context.Context, now time.Time) error {
 // verifyAll verifies the definitions of all tables. The end of the log is published afterwards, so
 // that a job which has caught up has also noticed all DDL before that point.
 func (s *logStream) verifyAll(ctx context.Context) error {
-	at, err := s.serverTime(ctx)
+	at, err := s.serverTime(ctx, s.queries)
 	if err != nil {
 		return err
 	}
@@ -318,12 +322,12 @@ func (s *logStream) verifyUpTo(ctx context.Context, end lsn) error {
 
 // serverTime returns a time before which the server's log has all commits, or 0 if no table needs
 // it. A standby knows only the time of the last commit that it has replayed.
-func (f *feed) serverTime(ctx context.Context) (micros int64, err error) {
+func (f *feed) serverTime(ctx context.Context, db *pgx.Conn) (micros int64, err error) {
 	if !f.needsTimes {
 		return 0, nil
 	}
 	var at time.Time
-	err = f.queries.QueryRow(ctx, `select case when pg_is_in_recovery()
+	err = db.QueryRow(ctx, `select case when pg_is_in_recovery()
 		then coalesce(pg_last_xact_replay_timestamp(), '2000-01-01Z') else clock_timestamp() end`).Scan(&at)
 	if err != nil {
 		return 0, fmt.Errorf("read the server's clock: %w", err)

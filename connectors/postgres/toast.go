@@ -10,7 +10,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/sabot-stream/sabot/connectors"
@@ -54,7 +53,7 @@ func (s *logStream) detoast(ctx context.Context, t *capture, op string) (*tuple,
 	switch {
 	case isRedefined(err):
 		return nil, errRestart // the verification of the catalog names the change
-	case sqlState(err) == lockNotAvailable && s.skipsLocked(t):
+	case errors.Is(err, connectors.ErrGaveWay) && s.skipsLocked(t):
 		return nil, s.resnapshot(ctx, t, "it is locked, and the log omits a value")
 	case err != nil:
 		return nil, fmt.Errorf("read a value that the log of table %s omits: %w", t.source.Table, err)
@@ -124,21 +123,18 @@ func (s *logStream) readCurrent(ctx context.Context, t *capture, columns []strin
 	if err := s.awaitVisible(ctx); err != nil {
 		return nil, err
 	}
-	var result *pgconn.Result
-	lock := "begin read only; lock table " + t.catalog.table.sql() + " in access share mode"
-	err := pgx.BeginTxFunc(ctx, s.queries, pgx.TxOptions{BeginQuery: lock}, func(tx pgx.Tx) error {
-		return t.reading().admit(ctx, tx, lockTimeout, func(a admission) error {
-			result = t.lookup(a, columns, &s.change.new).run(ctx, s.queries.PgConn())
-			return result.Err
-		})
+	read := t.reading()
+	read.patience, read.interruptsVacuum = lockTimeout, true
+	var row [][]byte
+	lookup := func(a admission) boundQuery { return t.lookup(a, columns, &s.change.new) }
+	err := read.query(ctx, s.db, s.queries, lookup, func(values [][]byte) error {
+		row = nil
+		for _, value := range values {
+			row = append(row, bytes.Clone(value))
+		}
+		return nil
 	})
-	if err != nil || len(result.Rows) == 0 {
-		return nil, err
-	}
-	if err := t.at.Table.checkFields(result.FieldDescriptions[1:]); err != nil {
-		return nil, err
-	}
-	return result.Rows[0], nil
+	return row, err
 }
 
 // lookup returns the query of readCurrent.
@@ -169,6 +165,9 @@ func isRedefined(err error) bool {
 // resolves the names in a query with its latest catalog, in which they may belong to other columns.
 func (d *definition) checkFields(fields []pgconn.FieldDescription) error {
 	for _, f := range fields {
+		if int16(f.TableAttributeNumber) <= 0 { // an expression, or a system column
+			continue
+		}
 		if f.TableOID != d.OID || int(f.TableAttributeNumber) != d.column(f.Name).Number {
 			return errRedefined
 		}

@@ -68,7 +68,7 @@ func (q *viewQuerier) open(ctx context.Context, tables []rowhash.QueriedTable) (
 	if q.db, err = q.sources[0].database().connect(ctx); err != nil {
 		return err
 	}
-	if q.reader, err = q.sources[0].database().connect(ctx); err != nil {
+	if q.reader, err = q.sources[0].database().connectTo(ctx, serverOf(q.db.PgConn())); err != nil {
 		return err
 	}
 	if q.catalogs, err = readCatalogs(ctx, q.db, q.sources, nil); err != nil {
@@ -273,42 +273,54 @@ func (q *viewQuerier) Run(ctx context.Context, query rowhash.Query, visit func([
 	if deadline, ok := ctx.Deadline(); ok { // The query must end even if this process is killed.
 		settings["statement_timeout"] = strconv.FormatInt(max(1, deadline.Sub(wall.Now()).Milliseconds()), 10)
 	}
-	var tables []string
-	for _, c := range q.catalogs {
-		tables = append(tables, c.table.sql())
-	}
 	_, err := q.reader.Exec(ctx, fmt.Sprintf("begin isolation level repeatable read, read only; "+
-		"set transaction snapshot %s; %s; lock table %s in access share mode", literal(q.snapshot),
-		setLocally(settings), strings.Join(tables, ", ")))
+		"set transaction snapshot %s; %s", literal(q.snapshot), setLocally(settings)))
 	if err == nil {
-		_, err = q.db.Exec(ctx, "rollback")
-	}
-	if err == nil {
-		err = q.checkUnaltered(ctx)
-	}
-	if err == nil {
-		err = q.admit(ctx, query)
-	}
-	if err == nil {
-		err = q.withoutRivals(ctx, func() error { return q.declare(ctx, query.SQL) })
+		// While the observer waits for a lock, it cannot see that the reader holds up DDL.
+		_, err = q.db.Exec(ctx, fmt.Sprintf("rollback; select set_config('lock_timeout', '%d', false)",
+			maxBlocking.Milliseconds()))
 	}
 	if err != nil {
 		return err
 	}
-	return q.fetch(ctx, visit)
+	s, ctx := startReading(ctx, q.db)
+	defer s.stop()
+	defer closeNow(q.reader)
+	// The server keeps the locks between two fetches, too.
+	socket := q.reader.PgConn().Conn()
+	defer context.AfterFunc(ctx, func() { socket.Close() })()
+	if err = q.plan(ctx, s, query); err == nil {
+		err = q.fetch(ctx, visit)
+	}
+	if err != nil && errors.Is(context.Cause(ctx), errBlocking) {
+		return fmt.Errorf("%w: verify the view again after the migration", errBlocking)
+	}
+	return err
 }
 
-// withoutRivals keeps the owners of the tables from adding code until plan has returned.
-func (q *viewQuerier) withoutRivals(ctx context.Context, plan func() error) error {
-	return pgx.BeginFunc(ctx, q.db, func(tx pgx.Tx) error {
-		for i, c := range q.catalogs {
-			read := tableRead{c, q.columns[i], q.sources[i].Trust}
-			// The lock lasts as long as tx.
-			if err := read.admit(ctx, tx, rivalLockWait, func(admission) error { return nil }); err != nil {
+// plan locks the tables, checks them and the query, and declares the cursor.
+func (q *viewQuerier) plan(ctx context.Context, s *readSession, query rowhash.Query) error {
+	var names []string
+	var tables []tableRead
+	for i, c := range q.catalogs {
+		names, tables = append(names, c.table.sql()), append(tables, q.sources[i].reading(c, q.columns[i]))
+	}
+	s.watch(q.reader.PgConn().PID())
+	return s.admit(ctx, tables, func([]admission) error {
+		_, err := q.reader.Exec(ctx, endIfFrozen+"; lock table "+strings.Join(names, ", ")+" in access share mode")
+		if err != nil {
+			return err
+		}
+		err = s.observe(func(ctx context.Context, _ beginner) error {
+			if err := q.checkUnaltered(ctx); err != nil {
 				return err
 			}
+			return q.admit(ctx, query)
+		})
+		if err != nil {
+			return err
 		}
-		return plan()
+		return q.declare(ctx, query.SQL)
 	})
 }
 

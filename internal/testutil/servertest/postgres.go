@@ -240,6 +240,19 @@ func (p *Postgres) Stop() {
 	p.server = nil
 }
 
+// ShutDown performs a fast shutdown, and fails the test if that takes longer than limit.
+func (p *Postgres) ShutDown(t testing.TB, limit time.Duration) {
+	t.Helper()
+	process := p.server.Process
+	must(t, process.Signal(syscall.SIGINT))
+	overdue := time.AfterFunc(limit, func() { _ = process.Signal(syscall.SIGQUIT) }) // it may have ended
+	_ = p.server.Wait()                                                              // returns its exit code
+	p.server = nil
+	if !overdue.Stop() {
+		t.Fatalf("the server has not shut down within %v", limit)
+	}
+}
+
 // URL returns the connection string of a database.
 func (p *Postgres) URL(database string) string {
 	return fmt.Sprintf("postgres://postgres@%s/%s", p.addr, database)

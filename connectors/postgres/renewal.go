@@ -1,0 +1,138 @@
+package postgres
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+)
+
+// While a copy stays in one snapshot, the slot retains all later log, and no vacuum can remove a dead
+// row. A copy that takes turns gives up its snapshot, and then waits for the next one. That wait lasts as
+// long as the oldest open transaction, and on a standby until the primary logs its transactions. It is
+// only worthwhile on a primary, and if complete tables advance meanwhile.
+//
+// Any other copy renews its snapshot instead: it continues until the next one exists.
+
+const (
+	// minRenewal is the shortest life of such a snapshot.
+	minRenewal = 5 * time.Second
+	// maxStall is how long a copy that can resume keeps its snapshot while the job takes no rows.
+	maxStall = 30 * time.Second
+)
+
+// errStalled ends a copy after maxStall.
+var errStalled = errors.New("the job has taken no rows for a long time")
+
+// limitStall makes the copier give up its snapshot after maxStall, unless end is called first.
+func (c *copier) limitStall(t *capture) (end func() bool) {
+	if len(t.order) == 0 { // The copy would start over.
+		return func() bool { return true }
+	}
+	return time.AfterFunc(maxStall, func() { c.session.cancel(errStalled) }).Stop
+}
+
+// renewal is the next snapshot of a copy.
+type renewal struct {
+	*pendingSnapshot
+	db     *pgx.Conn
+	tables []*capture // that were published before it began
+	cancel context.CancelFunc
+}
+
+// isRenewed reports whether the next snapshot exists. If that is due, it starts to take it.
+func (f *feed) isRenewed(ctx context.Context, turn *copyTurn) bool {
+	now := wall.Now()
+	if r := f.renewal; r != nil {
+		select {
+		case <-r.done:
+		default:
+			return false
+		}
+		if r.err == nil {
+			return true
+		}
+		f.log.Info("taking a newer snapshot for a copy failed; retrying", "slot", f.slot, "error", r.err)
+		f.dropRenewal()
+	}
+	least := max(minRenewal, turnFactor*turn.firstBlock.Sub(turn.began))
+	if !turn.hasFreeSlot || now.Sub(turn.firstBlock) < least || now.Sub(turn.examined) < minRenewal {
+		return false
+	}
+	turn.examined = now
+	var end lsn
+	err := turn.session.observe(func(ctx context.Context, _ beginner) (err error) {
+		end, err = f.endOfLog(ctx)
+		return err
+	})
+	if err == nil && end > f.lsn { // The session itself reports a broken observer.
+		f.startRenewal(ctx)
+	}
+	return false
+}
+
+func (f *feed) startRenewal(ctx context.Context) {
+	r := &renewal{pendingSnapshot: f.newPendingSnapshot(), tables: f.dueTables()}
+	ctx, r.cancel = context.WithCancel(ctx)
+	f.renewal = r
+	go func() {
+		defer close(r.done)
+		if r.db, r.err = f.connect(ctx); r.err != nil {
+			return
+		}
+		if r.through, r.err = f.serverTime(ctx, r.db); r.err == nil {
+			r.at, r.err = f.beginSnapshot(ctx, r.db, true)
+		}
+	}()
+}
+
+// endRenewal is called when a copy ends. It keeps the next snapshot only if that exists, and is needed.
+func (f *feed) endRenewal() {
+	if f.renewal == nil {
+		return
+	}
+	select {
+	case <-f.renewal.done:
+		if f.renewal.err == nil && f.copying() {
+			return
+		}
+	default:
+	}
+	f.dropRenewal()
+}
+
+// takeRenewal returns the snapshot that the previous session has left, or nil if there is none in which
+// these tables can be copied. The caller must release its connection.
+func (f *feed) takeRenewal(tables []*capture) *renewal {
+	r := f.renewal
+	if r == nil {
+		return nil
+	}
+	isUsable := f.lsn != 0 && f.lsn < r.at && serverOf(r.db.PgConn()) == f.server.Started
+	for _, t := range tables {
+		isUsable = isUsable && slices.Contains(r.tables, t)
+	}
+	if !isUsable {
+		f.dropRenewal()
+		return nil
+	}
+	f.renewal = nil
+	r.cancel()
+	return r
+}
+
+// dropRenewal gives up the next snapshot, if there is one.
+func (f *feed) dropRenewal() {
+	r := f.renewal
+	if r == nil {
+		return
+	}
+	f.renewal = nil
+	r.cancel()
+	<-r.done
+	if r.db != nil {
+		closeNow(r.db)
+	}
+}

@@ -1,0 +1,141 @@
+package postgres
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/connectors/rowhash"
+	"github.com/sabot-stream/sabot/internal/testutil/servertest"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
+)
+
+// wideRows fills the table t with more rows than the buffers of a connection hold.
+const wideRows = `create table t (id int, body text); alter table t alter body set storage plain, replica identity full;
+	insert into t select i, repeat('x', 4000) from generate_series(1, 10000) i`
+
+// migrate runs DDL on the table t once a read has locked it, and fails unless it gets its lock.
+func migrate(t *testing.T, db *servertest.Database) {
+	t.Helper()
+	tier.Wait(t, "the lock of the read", func() bool {
+		return db.Int(`select count(*) from pg_locks join pg_stat_activity using (pid) where relation = 't'::regclass
+			and datname = current_database() and (query like 'fetch%' or wait_event = 'ClientWrite')`) > 0
+	})
+	db.Exec("set lock_timeout = '1min'", "alter table t add note text")
+}
+
+// runViewQuery runs a query over the table t as verify does.
+func runViewQuery(ctx context.Context, s Source, sql string, visit func([][]byte) error) error {
+	opened, err := s.OpenQuerier(ctx, connectors.Env{}, []rowhash.QueriedTable{{Source: s, Columns: []string{"id"}}})
+	if err != nil {
+		return err
+	}
+	defer opened.Close()
+	q := opened.(*viewQuerier)
+	name, err := queryText(ctx, q.db.PgConn(), "begin; select pg_export_snapshot()", 1)
+	if err != nil {
+		return err
+	}
+	q.snapshot = name[0]
+	return q.Run(ctx, rowhash.Query{SQL: sql}, visit)
+}
+
+func TestReadsGiveWayToAMigration(t *testing.T) {
+	bodies := rowhash.Table{Columns: []arrow.Field{field("body", arrow.BinaryTypes.String)}}
+	// Each read calls stall when it has rows, like a consumer that is slow.
+	reads := map[string]func(ctx context.Context, s Source, stall func()) error{
+		"one-off query": func(ctx context.Context, s Source, stall func()) error {
+			_, err := readCurrent(ctx, s, connectors.OpenRequest{}, func() bool { stall(); return true })
+			return err
+		},
+		"rows of a table to verify": func(ctx context.Context, s Source, stall func()) error {
+			r := &checksumReader{source: s}
+			var err error
+			if r.db, err = s.database().connect(ctx); err != nil {
+				return err
+			}
+			defer r.Close()
+			c, err := s.readCatalog(ctx, r.db, "")
+			if err != nil {
+				return err
+			}
+			r.use(c, bodies)
+			return r.rows(ctx, "true", func(rowhash.Row, uint64) error { stall(); return nil })
+		},
+		"rows of a view to verify": func(ctx context.Context, s Source, stall func()) error {
+			return runViewQuery(ctx, s, "table public.t", func([][]byte) error { stall(); return nil })
+		},
+		"view that takes hours to compute": func(ctx context.Context, s Source, _ func()) error {
+			return runViewQuery(ctx, s, "select count(*) from public.t a, public.t b, public.t c", nil)
+		},
+		"destination to verify": func(ctx context.Context, s Source, stall func()) error {
+			visit := func(rowhash.Row, uint64) error { stall(); return nil }
+			_, err := (&Sink{URL: s.URL, Table: s.Table}).ScanRows(ctx, bodies, nil, visit)
+			return err
+		},
+	}
+	t.Parallel()
+	for name, read := range reads {
+		t.Run(name, func(t *testing.T) {
+			db := server.Get(t).Database(t)
+			db.Exec(wideRows)
+			defer db.Exec("drop table t")
+			migrated, failure := make(chan struct{}), make(chan error, 1)
+			resume := sync.OnceFunc(func() { close(migrated) })
+			defer resume()
+			go func() { failure <- read(t.Context(), Source{URL: db.URL, Table: "public.t"}, func() { <-migrated }) }()
+			migrate(t, db)
+			resume()
+			if err := <-failure; !errors.Is(err, connectors.ErrGaveWay) {
+				t.Errorf("the error is %v, want ErrGaveWay", err)
+			}
+		})
+	}
+}
+
+func TestCopyWithoutAKeyGivesWayAndStartsOver(t *testing.T) {
+	t.Parallel()
+	m := newMirrorRig(t, server.Get(t), wideRows)
+	m.comparesOnly = []string{"id"}
+	m.stall("t")
+	migrate(t, m.Database)
+	m.expect()
+}
+
+func TestCopyGivesWayToAutovacuum(t *testing.T) {
+	t.Parallel()
+	own := servertest.StartPostgres(t)
+	h := newHostile(t, own)
+	t.Cleanup(h.DropSlots)
+	h.asOwner(`create table t (id int primary key) with (autovacuum_vacuum_cost_delay = 100, autovacuum_vacuum_cost_limit = 1,
+			fillfactor = 10);
+		create publication p for table t; insert into t select generate_series(1, 40000)`)
+	// With this timeout, the copy's usual wait for a lock would cancel the vacuum.
+	h.Exec("select pg_stat_force_next_flush()", "alter system set deadlock_timeout = '200ms'",
+		"alter system set autovacuum_naptime = 1", "select pg_reload_conf()")
+	const ofVacuum = " from pg_stat_progress_vacuum where relid = 't'::regclass"
+	tier.Wait(t, "autovacuum", func() bool { return h.Int("select count(*)"+ofVacuum) > 0 })
+
+	f := follow(t, Source{URL: h.URL, Table: "t", Publication: "p", Create: true})
+	tier.Wait(t, "an outage", func() bool {
+		if c, err := f.next(10 * time.Millisecond); err != nil || c.Rows != nil {
+			t.Fatalf("the copy has not waited for the vacuum: %v", err)
+		}
+		return f.reader.(connectors.Lagger).Lag().Outage != nil
+	})
+	if strings.Contains(own.Log(), "canceling autovacuum task") {
+		t.Error("the copy has canceled the vacuum")
+	}
+
+	// The remedy in the error works while the vacuum continues.
+	reader := Source{URL: h.as("reader", "grant select on t to USER"), Table: "t"}
+	if got, err := readCurrent(t.Context(), reader, connectors.OpenRequest{}, nil); err != nil || len(got) != 40000 {
+		t.Errorf("a user who may only select reads %d rows, with the error %v", len(got), err)
+	}
+}
