@@ -36,6 +36,7 @@ type capture struct {
 
 	numbered *arrow.Schema  // the job's schema, if that has connectors.RowID; Schema then lacks it
 	ledger   *ledger.Ledger // may be nil
+	spool    *spool         // nil unless the log advances while the table is copied without a key
 	lacksRow bool           // the log has deleted a row that the ledger lacks
 
 	encoder   positionEncoder

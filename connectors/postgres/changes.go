@@ -69,6 +69,9 @@ func (s *logStream) message(ctx context.Context, m []byte) error {
 				if s.skipping || !s.takes(t) || t.source.InsertsOnly {
 					continue
 				}
+				if t.spool != nil { // The copy has rows from before the truncation.
+					return s.restart(ctx)
+				}
 				if err := s.truncate(ctx, t, func() { t.at.Step = t.step }); err != nil {
 					return err
 				}

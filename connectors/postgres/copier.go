@@ -36,6 +36,9 @@ type copier struct {
 
 	claiming sync.Mutex
 	tables   []*tableCopy // those with unclaimed ranges
+	// keyless is closed once the last table without a key has been read; it may be nil. The next table is
+	// not read ahead, because its lock could make that copy give way, and start over.
+	keyless chan struct{}
 
 	session  *readSession
 	canceled <-chan struct{}
@@ -63,7 +66,8 @@ type keyRange struct {
 	rows   *rowStream
 	last   bool // of the table
 	blocks chan block
-	err    error // valid once blocks is closed
+	err    error         // valid once blocks is closed
+	ended  chan struct{} // closed after blocks
 }
 
 // block has consecutive rows of a range, up to the size of a chunk.
@@ -195,6 +199,7 @@ func (c *copier) work(ctx context.Context, db *pgx.Conn) {
 			r.err = context.Cause(ctx)
 		}
 		close(r.blocks)
+		close(r.ended)
 		if failed {
 			closeNow(db) // That ends its query.
 			return
@@ -210,14 +215,20 @@ func (c *copier) claim(ctx context.Context, db *pgconn.PgConn) *keyRange {
 	if len(c.tables) == 0 {
 		return nil
 	}
+	if c.keyless != nil {
+		<-c.keyless // It ends with ctx, too.
+	}
 	// The range is queued first, so that no lock is held while the queue is full. The feed reads
 	// its other fields only after a block.
 	t := c.tables[0]
-	r := &keyRange{table: t, blocks: make(chan block, blocksPerRange+1)}
+	r := &keyRange{table: t, blocks: make(chan block, blocksPerRange+1), ended: make(chan struct{})}
 	select {
 	case c.ranges <- r:
 	case <-ctx.Done():
 		return nil
+	}
+	if len(t.model.order) == 0 {
+		c.keyless = r.ended
 	}
 	r.rows, r.err = c.session.start(ctx, db, t.read, func(a admission) (q boundQuery, err error) {
 		q, r.last, err = t.nextRange(ctx, db, a)

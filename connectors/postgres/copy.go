@@ -59,7 +59,7 @@ func (f *feed) yield(ctx context.Context, t *capture, rows int, turn *copyTurn) 
 	if isPaced {
 		t.PaceCopy(rows)
 	}
-	for !f.isOver(ctx, turn) {
+	for !f.isOver(ctx, t, turn) {
 		if !isPaced || !t.PaceCopy(0) {
 			return nil
 		}
@@ -70,11 +70,14 @@ func (f *feed) yield(ctx context.Context, t *capture, rows int, turn *copyTurn) 
 			return err
 		}
 	}
+	if t.at.Truncate { // Without a key, the copy would start over.
+		return f.spoolLog(ctx, t, turn)
+	}
 	return f.restart(ctx)
 }
 
-// isOver reports whether the copy must let the log advance.
-func (f *feed) isOver(ctx context.Context, turn *copyTurn) bool {
+// isOver reports whether the copy of a table must let the log advance.
+func (f *feed) isOver(ctx context.Context, t *capture, turn *copyTurn) bool {
 	now := wall.Now()
 	if turn.firstBlock.IsZero() {
 		turn.firstBlock = now
@@ -84,6 +87,8 @@ func (f *feed) isOver(ctx context.Context, turn *copyTurn) bool {
 	switch {
 	case !f.copying():
 		return false
+	case t.at.Truncate: // Its turns need no snapshots.
+		return lasted > minTurn || (f.probes.Pending() != 0 && lasted > minProbedTurn)
 	case !f.takesTurns(turn):
 		return f.isRenewed(ctx, turn)
 	case f.probes.Pending() != 0, f.partial:
@@ -172,11 +177,16 @@ func (f *feed) copyRows(ctx context.Context, db *pgx.Conn, tables []*capture, tu
 	}
 	turn.session = c.session
 	defer f.endRenewal()
-	return f.takeRanges(ctx, c, tables, turn)
+	t, err := f.takeRanges(ctx, c, tables, turn)
+	if t != nil && err == nil {
+		return nil, f.drainSpool(ctx, t, turn)
+	}
+	return t, err
 }
 
 // takeRanges delivers the blocks of a copier, and stops it. With an error, it returns the table at
-// fault.
+// fault, if there is one. It also stops after a table that has a spool, and returns that table, because the
+// log has passed the snapshot.
 func (f *feed) takeRanges(ctx context.Context, c *copier, tables []*capture, turn *copyTurn) (*capture, error) {
 	var r *keyRange
 	defer func() { c.stop(r) }()
@@ -202,14 +212,11 @@ func (f *feed) takeRanges(ctx context.Context, c *copier, tables []*capture, tur
 				if err != nil {
 					return t, err
 				}
-				if t.at.Truncate { // Without a key, the copy would start over.
-					continue
-				}
 				if err := f.yield(ctx, t, b.rows, turn); err != nil {
-					return t, err
+					return nil, err
 				}
 			}
-			if r.err != nil {
+			if r.err != nil || t.spool != nil {
 				return t, r.err
 			}
 		}
@@ -232,7 +239,7 @@ func (f *feed) takeBlock(ctx context.Context, t *capture, b block) (err error) {
 	}
 	t.block = b
 	f.rows, f.bytes = f.rows+b.rows, f.bytes+b.bytes
-	if b.last {
+	if b.last && t.spool == nil {
 		t.finishCopy()
 		return nil
 	}

@@ -53,7 +53,7 @@ type feed struct {
 	err       error
 	wake      func()
 	probes    *endprobe.Tracker         // counts deliveries
-	committed atomic.Pointer[position]  // the last that the job has committed, if it follows the log
+	committed atomic.Pointer[position]  // the last that the job has committed, if it has an LSN
 	end       atomic.Uint64             // of the server's log, as of the last verification; 0: unknown
 	returned  atomic.Uint64             // Read has returned all before this LSN; 0 in a snapshot or transaction
 	caughtUp  atomic.Int64              // when returned was last seen at end, in microseconds
@@ -216,7 +216,7 @@ func (f *feed) rewind() error {
 	f.commitTime, f.through = 0, 0
 	for _, t := range f.tables {
 		t.discard()
-		t.at = t.delivered
+		t.at, t.spool = t.delivered, nil
 		if t.State != nil {
 			t.State.Rollback()
 		}
@@ -239,7 +239,7 @@ func (f *feed) rewind() error {
 }
 
 func (f *feed) followingTables() []*capture {
-	return slices.DeleteFunc(slices.Clone(f.tables), func(t *capture) bool { return !t.at.follows() })
+	return slices.DeleteFunc(slices.Clone(f.tables), func(t *capture) bool { return !t.takesLog() })
 }
 
 func (f *feed) copying() bool {
@@ -254,7 +254,7 @@ func (f *feed) inTransaction() bool { return f.lsn < f.until }
 // publication.
 func (f *feed) publications(following bool) (names []string) {
 	for _, t := range f.tables {
-		if name := t.source.publication(); (!following || t.at.follows()) && !slices.Contains(names, name) {
+		if name := t.source.publication(); (!following || t.takesLog()) && !slices.Contains(names, name) {
 			names = append(names, name)
 		}
 	}
@@ -285,7 +285,10 @@ func (f *feed) flush(ctx context.Context) error {
 			delivery{chunks: chunks}.release()
 			return err
 		}
-		if t.NeedsTimes {
+		switch {
+		case t.NeedsTimes && t.spool != nil: // Earlier changes are still to come.
+			chunks[i].Changes.Through = t.spool.through
+		case t.NeedsTimes:
 			chunks[i].Changes.Through = f.through
 		}
 	}

@@ -132,8 +132,17 @@ func newGenerator(d *definition, c *catalog, columns, layout []string) (g genera
 	return g
 }
 
-// appendLogged is like appendRow for a row of the log, which may have to wait for generate.
+// appendLogged is like appendRow for a row of the log, which may have to wait for the table's copy.
 func (f *feed) appendLogged(t *capture, op string, row *tuple) {
+	if t.spool != nil {
+		f.spoolRow(t, op, row)
+	} else {
+		f.appendTuple(t, op, row)
+	}
+}
+
+// appendTuple is like appendRow for a row of the log, which may have to wait for generate.
+func (f *feed) appendTuple(t *capture, op string, row *tuple) {
 	if op == connectors.OpDelete && t.generator.fetched != nil { // the table no longer has these values
 		row = new(row.clone())
 		for range t.generator.fetched {

@@ -137,7 +137,7 @@ func (f *feed) canResume() bool {
 		return false
 	}
 	for _, t := range f.tables {
-		if !t.at.follows() || !p.conn.partitioned[t.at.Table.OID] {
+		if !t.takesLog() || !p.conn.partitioned[t.at.Table.OID] {
 			continue
 		}
 		// A new table and a repair must each see the first change of every partition; see

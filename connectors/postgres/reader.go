@@ -135,7 +135,7 @@ func (r *reader) Committed(at connectors.Position) {
 	if last := r.committed.Load(); ok && last != nil && *last == shared {
 		return
 	}
-	if p, err := decodePosition(at); err == nil && p.follows() {
+	if p, err := decodePosition(at); err == nil && p.LSN != 0 {
 		r.feed.committed.Store(&p)
 		r.committed.Store(&shared)
 	}

@@ -56,9 +56,11 @@ func TestSlotOfAStandbyFollowsACopy(t *testing.T) {
 	primary.Exec(bigTable, "create publication p for table big")
 	m := newMirrorRigOn(t, own.Standby(t).Open(t, primary.Name))
 	m.source.Publication, m.maxRows = "p", 10
-	primary.Exec("insert into big values (0, 0)")
+	m.until("the first snapshot", func() bool {
+		primary.Exec("select pg_log_standby_snapshot()")
+		return m.Int("select count(confirmed_flush_lsn) from pg_replication_slots") > 0
+	})
 	m.stall("big")
-	primary.Exec("delete from big where id = 0")
 	written := newMirrorRigOn(t, primary).endOfLog()
 	m.copyUntil(primary, "the slot has moved", func() bool { return m.slotHasReached(written) })
 	tier.Wait(t, "the standby's rows", func() bool {

@@ -233,7 +233,7 @@ func (f *feed) prepare(ctx context.Context) (slotState, error) {
 		if t.at.follows() {
 			continue
 		}
-		t.at.Table, t.at.Copied = nil, 0
+		t.at.Table, t.at.Copied, t.at.Step = nil, 0, 0
 		if t.source.mirror != nil {
 			mirrored = append(mirrored, t)
 			continue

@@ -154,7 +154,7 @@ func (f *feed) endStream(ctx context.Context, err error) {
 func (s *logStream) indexTables() {
 	s.following = map[uint32][]*capture{}
 	for _, t := range s.tables {
-		if t.at.follows() {
+		if t.takesLog() {
 			s.following[t.at.Table.OID] = append(s.following[t.at.Table.OID], t)
 		}
 		if t.at.Resync && !t.at.Copying {
