@@ -210,14 +210,30 @@ func (m *MirroredTable) Scan(ctx context.Context, columns ...string) iter.Seq2[a
 	}
 }
 
-func (m *MirroredTable) scan(ctx context.Context, columns []string, yield func(arrow.RecordBatch, error) bool) error {
-	var fields []arrow.Field
+// CheckStored returns the error with which a Scan of some columns would begin, without reading any rows.
+func (m *MirroredTable) CheckStored(columns ...string) error {
+	fields, err := m.fieldsOf(columns)
+	if err == nil {
+		_, err = m.choose(fields)
+	}
+	return err
+}
+
+func (m *MirroredTable) fieldsOf(columns []string) (fields []arrow.Field, _ error) {
 	for _, name := range columns {
 		f, ok := m.Schema.FieldsByName(name)
 		if !ok {
-			return base.WithKind(base.Invalid, fmt.Errorf("table %q has no column %q", m.Name, name))
+			return nil, base.WithKind(base.Invalid, fmt.Errorf("table %q has no column %q", m.Name, name))
 		}
 		fields = append(fields, f[0])
+	}
+	return fields, nil
+}
+
+func (m *MirroredTable) scan(ctx context.Context, columns []string, yield func(arrow.RecordBatch, error) bool) error {
+	fields, err := m.fieldsOf(columns)
+	if err != nil {
+		return err
 	}
 	c, err := m.choose(fields)
 	if err != nil {

@@ -20,14 +20,15 @@ import (
 )
 
 // A direct read scans a mirrored table in its database, because the job does not store the columns.
-// The connector builds its query from the job's listing. A client selects only the columns, and all
-// conditions are evaluated here.
+// The connector builds its query from the job's listing. A client selects only the columns and the keys,
+// and all conditions are evaluated here.
 
+// These limit the statements that read directly. Each holds a snapshot, even between its scans.
 const (
 	maxDirectReads = 4
 	maxReadsOfUser = maxDirectReads - 1
-	// MaxDirectTime includes the time in which a client does not fetch its rows, because the lock of
-	// a read holds up migrations.
+	// MaxDirectTime includes the time in which a client does not fetch its rows, because a snapshot
+	// holds up the removal of old rows.
 	MaxDirectTime = 30 * time.Second
 )
 
@@ -68,6 +69,87 @@ func (d *DirectReads) count(user string, delta int) chan struct{} {
 	return reads.slots
 }
 
+// acquire waits for a slot of a user and one of the server. It returns the function that frees both.
+func (d *DirectReads) acquire(ctx context.Context, user string) (release func(), _ error) {
+	own := d.count(user, 1)
+	select {
+	case own <- struct{}{}:
+	case <-ctx.Done():
+		d.count(user, -1)
+		return nil, context.Cause(ctx)
+	}
+	leave := func() {
+		<-own
+		d.count(user, -1)
+	}
+	select {
+	case d.slots <- struct{}{}:
+	case <-ctx.Done():
+		leave()
+		return nil, context.Cause(ctx)
+	}
+	return func() {
+		<-d.slots
+		leave()
+	}, nil
+}
+
+// Snapshots holds the snapshots in which one statement reads databases. They end with the statement's
+// context or at the time limit, even while the statement is suspended because its client fetches no rows.
+// Only the statement's goroutine may call the methods.
+type Snapshots struct {
+	ctx    context.Context // ends when the snapshots must
+	cancel context.CancelCauseFunc
+	closed chan struct{}
+
+	clients    connectors.SharedClients
+	isAdmitted bool
+	leaving    sync.WaitGroup
+}
+
+// NewSnapshots returns the snapshots of the statement with a context. The caller must close them.
+func NewSnapshots(ctx context.Context) *Snapshots {
+	s := &Snapshots{closed: make(chan struct{})}
+	s.ctx, s.cancel = context.WithCancelCause(ctx)
+	context.AfterFunc(s.ctx, func() {
+		defer close(s.closed)
+		_ = s.clients.Close() // They have written nothing.
+	})
+	return s
+}
+
+// Shared returns the value for connectors.OpenRequest.Statement.
+func (s *Snapshots) Shared() connectors.SharedClientFunc { return s.clients.Of("") }
+
+// Admit waits until the statement may read directly, and starts its time limit. A statement takes only one
+// slot, however often it calls Admit, so it never waits for itself.
+func (s *Snapshots) Admit(limits *DirectReads, user string) error {
+	if s.isAdmitted {
+		return nil
+	}
+	release, err := limits.acquire(s.ctx, user)
+	if err != nil {
+		return err
+	}
+	s.isAdmitted = true
+	limit, stop := context.WithTimeoutCause(s.ctx, MaxDirectTime, ErrTooSlow)
+	s.leaving.Go(func() {
+		defer stop()
+		<-limit.Done()
+		s.cancel(context.Cause(limit))
+		<-s.closed
+		release()
+	})
+	return nil
+}
+
+// Close ends the snapshots, and frees the statement's slot. It may be called again.
+func (s *Snapshots) Close() {
+	s.cancel(nil)
+	<-s.closed
+	s.leaving.Wait()
+}
+
 // DirectTable is a table that a job has listed, with the way to its database.
 type DirectTable struct {
 	Mirror  *mirror.Mirror
@@ -75,45 +157,31 @@ type DirectTable struct {
 	Table   plan.MirrorTable
 }
 
-// Read passes some columns of all rows to yield, which takes over each batch, until that returns false.
-// A query reads one table at a time, so it never waits for its own slot.
-func (d *DirectReads) Read(ctx context.Context, env connectors.Env, user string, t DirectTable, columns *arrow.Schema,
-	yield func(arrow.RecordBatch) bool) error {
-	held, release := context.WithCancel(ctx)
-	defer release()
-	defer d.count(user, -1)
-	for _, slots := range []chan struct{}{d.count(user, 1), d.slots} {
-		select {
-		case slots <- struct{}{}:
-			context.AfterFunc(held, func() { <-slots })
-		case <-ctx.Done():
-			return context.Cause(ctx)
-		}
-	}
-	ctx, cancel := context.WithTimeoutCause(dryrun.With(ctx, nil), MaxDirectTime, ErrTooSlow)
-	defer cancel()
-	context.AfterFunc(ctx, release) // The connection ends then too, even if yield has not returned.
-	if err := t.read(ctx, env, columns, yield); err != nil {
-		return cmp.Or(context.Cause(ctx), err)
+// Read passes the rows that the Schema and the Keys of a request select to yield, which takes over each batch,
+// until that returns false. It must follow Admit.
+func (s *Snapshots) Read(t DirectTable, req connectors.OpenRequest, yield func(arrow.RecordBatch) bool) error {
+	req = connectors.OpenRequest{Env: req.Env, Schema: req.Schema, Keys: req.Keys, Statement: s.Shared()}
+	if err := t.read(dryrun.With(s.ctx, nil), req, yield); err != nil {
+		return cmp.Or(context.Cause(s.ctx), err)
 	}
 	return nil
 }
 
-func (t DirectTable) read(ctx context.Context, env connectors.Env, columns *arrow.Schema,
-	yield func(arrow.RecordBatch) bool) error {
+func (t DirectTable) read(ctx context.Context, req connectors.OpenRequest, yield func(arrow.RecordBatch) bool) error {
 	queryable, ok := t.Mirror.SourceOf(t.Table, plan.MirrorQuery).(connectors.Queryable)
 	if !ok {
 		return errors.New("its connector answers no queries")
 	}
 	source := queryable.Current().Source
-	described, splits, err := source.Describe(ctx, connectors.DescribeRequest{Env: env})
+	described, splits, err := source.Describe(ctx, connectors.DescribeRequest{Env: req.Env})
 	if err != nil {
 		return err
 	}
-	if !t.isAsListed(described, columns) {
+	if !t.isAsListed(described, req.Schema) {
 		return ErrMigrated
 	}
-	r, err := source.Open(ctx, connectors.OpenRequest{Env: env, Schema: columns, Split: splits[0], Described: described})
+	req.Split, req.Described = splits[0], described
+	r, err := source.Open(ctx, req)
 	if errors.Is(err, connectors.ErrReplan) {
 		return ErrMigrated
 	} else if err != nil {

@@ -3,6 +3,7 @@ package published
 import (
 	"context"
 	"errors"
+	"io"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -38,7 +39,11 @@ func TestDirectReadsAreBounded(t *testing.T) {
 		ended := make(chan error)
 		users := []string{"ann", "ann", "ann", "ann", "bob", "cy"}
 		for i, want := range []int32{1, 2, 3, 3, 4, 4} {
-			go func() { ended <- reads.Read(t.Context(), connectors.Env{}, users[i], table, nil, nil) }()
+			go func() {
+				s := NewSnapshots(t.Context())
+				defer s.Close()
+				ended <- errors.Join(s.Admit(reads, users[i]), s.Read(table, connectors.OpenRequest{}, nil))
+			}()
 			synctest.Wait()
 			if n := db.connections.Load(); n != want {
 				t.Errorf("the reads of %v have %d connections, want %d", users[:i+1], n, want)
@@ -51,6 +56,58 @@ func TestDirectReadsAreBounded(t *testing.T) {
 		}
 		if took := time.Since(began); took != 2*MaxDirectTime {
 			t.Errorf("two turns have taken %v", took)
+		}
+	})
+}
+
+type fakeSnapshot struct{ open *atomic.Int32 }
+
+func (s fakeSnapshot) Close() error {
+	s.open.Add(-1)
+	return nil
+}
+
+// A statement is suspended between two scans while its client fetches no rows.
+func TestSnapshotsOfSuspendedStatementsEnd(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var open atomic.Int32
+		reads, began := NewDirectReads(), time.Now()
+		begin := func(ctx context.Context) *Snapshots {
+			s := NewSnapshots(ctx)
+			t.Cleanup(s.Close)
+			for range maxDirectReads + 1 { // one for each flow
+				err := s.Admit(reads, "ann")
+				_, sharing := s.Shared()("db", func() (io.Closer, error) {
+					open.Add(1)
+					return fakeSnapshot{&open}, nil
+				})
+				if err != nil || sharing != nil {
+					t.Fatal(err, sharing)
+				}
+			}
+			return s
+		}
+		expect := func(when string, snapshots int32, took time.Duration) {
+			t.Helper()
+			synctest.Wait()
+			if open.Load() != snapshots || time.Since(began) != took {
+				t.Errorf("%s: %d snapshots after %v, want %d after %v", when, open.Load(), time.Since(began), snapshots, took)
+			}
+		}
+		ctx, cancel := context.WithCancel(t.Context())
+		begin(ctx)
+		closed, suspended := begin(t.Context()), begin(t.Context())
+		expect("at first", 3, 0)
+		cancel()
+		closed.Close()
+		begin(t.Context())
+		begin(t.Context())
+		expect("once two have ended", 3, 0)
+		begin(t.Context())
+		expect("at the time limit", 1, MaxDirectTime)
+		table := DirectTable{Mirror: &mirror.Mirror{From: &silentDatabase{}}}
+		if err := suspended.Read(table, connectors.OpenRequest{}, nil); !errors.Is(err, ErrTooSlow) {
+			t.Errorf("the next scan has ended with %v", err)
 		}
 	})
 }

@@ -2,33 +2,47 @@ package published
 
 import (
 	"context"
-	"errors"
 	"iter"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/connectors"
-	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/internal/sql/algebra"
 	"github.com/sabot-stream/sabot/view"
 )
 
-// Fallback reads the columns that a job does not store in full, for the given reason. It calls yield
-// like DirectReads.Read.
-type Fallback func(ctx context.Context, reason error, columns *arrow.Schema, yield func(arrow.RecordBatch) bool) error
+// ScanFunc iterates over the rows of a mirror's table that a request selects. An error ends the iteration.
+type ScanFunc func(context.Context, connectors.OpenRequest) iter.Seq2[arrow.RecordBatch, error]
 
 // MirroredTable returns the table of a mirror as a table of a query. Whether the job stores its rows depends on
-// the columns, which only the scan knows.
-func MirroredTable(t *view.MirroredTable, fallback Fallback) *algebra.Table {
+// the columns, which only the finished plan shows, so scan chooses between these rows and the database.
+func MirroredTable(t *view.MirroredTable, scan ScanFunc) *algebra.Table {
 	const unknownRows = 1000
-	return &algebra.Table{Name: t.Name, Schema: t.Schema, Rows: unknownRows, JSONCollations: t.JSONCollations(),
-		Key: t.Key, Source: algebra.ReadFrom(mirroredSource{t, fallback})}
+	table := algebra.Table{Name: t.Name, Schema: t.Schema, Rows: unknownRows, JSONCollations: t.JSONCollations(),
+		Key: t.Key}
+	return Keyed(table, mirroredSource{t, scan}, algebra.ReadFrom)
+}
+
+// RelationOf returns the *view.MirroredTable or the *view.Materialized whose current rows a source of a query
+// reads. It returns nil for any other source.
+func RelationOf(impl any) any {
+	switch s := impl.(type) {
+	case keyedSource:
+		return RelationOf(s.Source)
+	case mirroredSource:
+		return s.table
+	case source:
+		if s.past == nil {
+			return s.view
+		}
+	}
+	return nil
 }
 
 // mirroredSource is like source for the table of a mirror.
 type mirroredSource struct {
-	table    *view.MirroredTable
-	fallback Fallback
+	table *view.MirroredTable
+	scan  ScanFunc
 }
 
 // Capabilities implements connectors.Source.
@@ -44,20 +58,7 @@ func (s mirroredSource) Describe(context.Context, connectors.DescribeRequest) (
 
 // Open implements connectors.Source.
 func (s mirroredSource) Open(ctx context.Context, req connectors.OpenRequest) (connectors.Reader, error) {
-	columns := operator.RowType{Columns: req.Schema}.Names()
 	r := &reader{schema: req.Schema}
-	r.next, r.stop = iter.Pull2(func(yield func(arrow.RecordBatch, error) bool) {
-		for rows, err := range s.table.Scan(ctx, columns...) {
-			if errors.Is(err, view.ErrNotCaptured) || errors.Is(err, view.ErrIncomplete) { // No rows precede these.
-				err = s.fallback(ctx, err, req.Schema, func(rows arrow.RecordBatch) bool { return yield(rows, nil) })
-				if err == nil {
-					return
-				}
-			}
-			if !yield(rows, err) {
-				return
-			}
-		}
-	})
+	r.next, r.stop = iter.Pull2(s.scan(ctx, req))
 	return r, nil
 }

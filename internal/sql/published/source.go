@@ -63,13 +63,18 @@ func pass(v *view.Materialized, among map[string][]types.Value) passedKeys {
 		if rowsPerLookup*int64(len(values)) > v.Rows {
 			continue
 		}
-		field := v.Schema.Field(v.Schema.FieldIndices(name)[0])
-		passed[name] = make([]arrow.Array, len(values))
-		for i, value := range values {
-			passed[name][i] = columnOf(types.Element{Value: value}, field)
-		}
+		passed[name] = columnsOf(values, v.Schema.Field(v.Schema.FieldIndices(name)[0]))
 	}
 	return passed
+}
+
+// columnsOf returns a column of one row for each value.
+func columnsOf(values []types.Value, field arrow.Field) []arrow.Array {
+	columns := make([]arrow.Array, len(values))
+	for i, value := range values {
+		columns[i] = columnOf(types.Element{Value: value}, field)
+	}
+	return columns
 }
 
 // Among implements inline.Searchable.

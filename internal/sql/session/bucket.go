@@ -77,6 +77,7 @@ func (x *execution) tableOfView(ctx context.Context, found jobRelation) (*algebr
 	if x.subscription != nil {
 		return x.subscription.table(job, v)
 	}
+	x.databases.bind(v, boundRelation{jobRelation: found})
 	return published.Table(v, x.advisorFor(found)), x.checkOnce(job, v.Name)
 }
 

@@ -386,9 +386,15 @@ func (s *snapshot) bindExternal(input string, t *declared.Table, key any) (*alge
 			rows.Rows += float64(split.Bytes / bytesPerTableRow)
 		}
 	}
-	rows.Source = func(name string) []plan.Spec {
-		s.inputs[name] = input
-		return append([]plan.Spec{algebra.SourceSpec(name, source.Input, rows.Options)}, rows.Conversions(name)...)
+	readFrom := func(connector connectors.Source) func(string) []plan.Spec {
+		return func(name string) []plan.Spec {
+			s.inputs[name] = input
+			return append([]plan.Spec{algebra.SourceSpec(name, connector, rows.Options)}, rows.Conversions(name)...)
+		}
 	}
+	if described.key != nil { // It is a table of a database.
+		return published.Keyed(rows.Table, source.Input, readFrom), nil
+	}
+	rows.Source = readFrom(source.Input)
 	return &rows.Table, nil
 }

@@ -243,6 +243,8 @@ type execution struct {
 	files fileGrants
 	// inputs describes the files and connectors that the statement reads, by source of its job.
 	inputs map[string]string
+	// databases has the snapshots of the statement, which finish closes.
+	databases databaseReads
 	// secretTable is a table of the statement whose columns are computed from a variable, or empty.
 	secretTable string
 

@@ -242,7 +242,8 @@ func (x *execution) runLocked(ctx context.Context, out Output) (string, error) {
 // maxAttempts limits how often a statement starts over on a newer commit.
 const maxAttempts = 20
 
-// runOnJobs is like run, but starts over if a job has deleted the commit that the statement reads.
+// runOnJobs is like run, but starts over if a job has deleted the commit that the statement reads, or
+// after errNeedsSnapshot.
 func (x *execution) runOnJobs(ctx context.Context, out Output) (tag string, err error) {
 	if x.jobs.Bucket == nil {
 		return x.run(ctx, out)
@@ -255,6 +256,7 @@ func (x *execution) runOnJobs(ctx context.Context, out Output) (tag string, err 
 			x.memory = new(*memory)
 		}
 		clear(x.fetched)
+		x.databases.startOver()
 		x.warnings, x.failureChecks = nil, nil
 		held := &heldOutput{Output: out, jobs: x.jobs}
 		tag, err = x.run(ctx, held)
@@ -262,7 +264,11 @@ func (x *execution) runOnJobs(ctx context.Context, out Output) (tag string, err 
 			x.warnOfFailures()
 		}
 		if err == nil {
+			x.databases.close()
 			return tag, held.release()
+		}
+		if errors.Is(err, errNeedsSnapshot) {
+			continue
 		}
 		if !errors.Is(err, view.ErrStale) {
 			return "", err

@@ -31,6 +31,9 @@ func (x *execution) open(ctx context.Context, b *binder.Binder, r binder.Relatio
 	if err != nil {
 		return nil, err
 	}
+	if err := x.chooseState(ctx, flow); err != nil {
+		return nil, err // The flow has opened no reader.
+	}
 	x.charge(flow, sink)
 	return flow, nil
 }

@@ -4,10 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/sqlstate"
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/internal/parser"
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/plan/mirror"
@@ -69,16 +72,24 @@ func (x *execution) tableOfMirror(ctx context.Context, found jobRelation) (*alge
 		return nil, errNotAView(t)
 	}
 	x.checkForFailure(ctx, job, t.Name)
-	fallback := func(_ context.Context, reason error, _ *arrow.Schema, _ func(arrow.RecordBatch) bool) error {
-		return x.explainNotStored(job, t, reason)
-	}
+	r := boundRelation{jobRelation: found}
 	if direct, ok := x.db.directTable(found); ok {
 		x.watch(always)
-		fallback = func(ctx context.Context, _ error, columns *arrow.Schema, yield func(arrow.RecordBatch) bool) error {
-			return x.readDirectly(ctx, direct, columns, yield)
+		r.direct = &direct
+	}
+	x.databases.bind(t, r)
+	scan := func(ctx context.Context, req connectors.OpenRequest) iter.Seq2[arrow.RecordBatch, error] {
+		if x.databases.direct[r.mirror()] == nil {
+			return t.Scan(ctx, operator.RowType{Columns: req.Schema}.Names()...)
+		}
+		return func(yield func(arrow.RecordBatch, error) bool) {
+			err := x.readDirectly(ctx, *r.direct, req, func(rows arrow.RecordBatch) bool { return yield(rows, nil) })
+			if err != nil {
+				yield(nil, err)
+			}
 		}
 	}
-	return published.MirroredTable(t, fallback), x.checkOnce(job, t.Name)
+	return published.MirroredTable(t, scan), x.checkOnce(job, t.Name)
 }
 
 func (x *execution) explainNotStored(job string, t *view.MirroredTable, reason error) error {
@@ -116,24 +127,32 @@ func (db *DB) directTable(found jobRelation) (t published.DirectTable, ok bool) 
 	return t, ok
 }
 
-func (x *execution) readDirectly(ctx context.Context, t published.DirectTable, columns *arrow.Schema,
+func (x *execution) readDirectly(ctx context.Context, t published.DirectTable, req connectors.OpenRequest,
 	yield func(arrow.RecordBatch) bool) error {
 	name := t.Table.Name()
 	if x.pinned != nil {
 		x.warn(fmt.Sprintf("table %s is read from its database, outside the snapshot of this transaction", name))
 	}
-	switch err := x.db.directReads.Read(ctx, x.env(), x.User, t, columns, yield); {
+	req.Env = x.env()
+	switch err := x.databases.snapshots.Read(t, req, yield); {
 	case err == nil:
 		return nil
 	case ctx.Err() != nil:
 		return context.Cause(ctx)
 	case errors.Is(err, published.ErrTooSlow):
-		return problem(sqlstate.LimitExceeded, "reading table %s from its database takes longer than %v: add a LIMIT, or "+
-			"create a materialized view that selects these columns", name, published.MaxDirectTime)
+		return problem(sqlstate.LimitExceeded, "cannot read table %s from its database within the %v that a "+
+			"statement has for such reads: select rows by their key, add a LIMIT, or create a materialized view that "+
+			"selects these columns", name, published.MaxDirectTime)
 	case errors.Is(err, published.ErrMigrated):
 		return problem(sqlstate.SerializationFailure, "table %s has changed in its database: try again once the job has "+
 			"listed it, within the mirror's discover_every", name)
 	default:
 		return x.inputFailed("table "+name+" from its database", err)
 	}
+}
+
+// errGaveWay returns the error for connectors.ErrGaveWay. It omits the connector's text, which clients may not see.
+func errGaveWay(input string) error {
+	return problem(sqlstate.SerializationFailure, "reading %s has given way to another session of the database, "+
+		"such as a migration: run the statement again", input)
 }

@@ -62,7 +62,16 @@ func (x *execution) query(ctx context.Context, q *parser.Query, out Output) (int
 		return 0, err
 	}
 	return sendPage(out, page, columnsOf(b, r), func(emit func(arrow.RecordBatch) error) error {
-		return x.compute(ctx, b, r, emit)
+		flow, end, err := x.openOnce(ctx, b, r)
+		if err != nil {
+			return err
+		}
+		return x.drain(ctx, flow, end, func(rows arrow.RecordBatch) error {
+			if flow.HasEnded() { // The client may take long to fetch a sorted result.
+				x.databases.close()
+			}
+			return emit(rows)
+		})
 	})
 }
 

@@ -7,6 +7,7 @@ import (
 	"fmt"
 
 	"github.com/sabot-stream/sabot/arrow/sqlstate"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base/secret"
 	"github.com/sabot-stream/sabot/internal/parser"
 	"github.com/sabot-stream/sabot/internal/worker/inline"
@@ -18,6 +19,9 @@ import (
 
 // inputFailed returns the error for a file or a connector, which input describes.
 func (x *execution) inputFailed(input string, err error) error {
+	if errors.Is(err, connectors.ErrGaveWay) {
+		return errGaveWay(input)
+	}
 	if x.access.isOwner() || x.outdated { // an outdated statement starts over
 		return err
 	}
@@ -37,7 +41,12 @@ func (x *execution) withhold(what string, cause error) string {
 // finish must be deferred by each entry point. It turns a panic into an error, locates the error, and
 // removes what the author of the statement may not see.
 func (x *execution) finish(err *error) {
-	*err = x.locate(recovered(recover(), *err))
+	*err = recovered(recover(), *err)
+	x.databases.close()
+	if source, ok := errors.AsType[*inline.SourceError](*err); ok && errors.Is(source, connectors.ErrGaveWay) {
+		*err = errGaveWay(cmp.Or(x.inputs[source.Source], "a table"))
+	}
+	*err = x.locate(*err)
 	x.background.Wait()
 	e, failed := errors.AsType[*Error](*err)
 	if !failed {

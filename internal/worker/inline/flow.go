@@ -45,12 +45,15 @@ type Flow struct {
 	Memory *Budget // may be set between calls; nil: no limit
 	// Read counts the rows that Run and Load take from sources. It may be nil.
 	Read *atomic.Int64
+	// Statement is passed to all readers; see connectors.OpenRequest. It may be nil.
+	Statement connectors.SharedClientFunc
 
 	ctx      context.Context // of the current call
 	env      connectors.Env
 	clients  connectors.SharedClients
 	inputs   map[string]input   // by source
 	nodes    []*node            // in the order of the plan
+	unread   int                // the sources that Run has yet to finish
 	rejected map[RowError]int64 // rows by reason, counting retractions as -1
 }
 
@@ -190,6 +193,7 @@ type edge struct {
 func (n *node) start() (err error) {
 	switch {
 	case n.Spec.Source != nil:
+		n.flow.unread++
 		return nil
 	case n.Spec.Publishes():
 		return errors.New("only immediate sinks can run inline")

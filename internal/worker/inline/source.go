@@ -72,6 +72,9 @@ func (f *Flow) Run(ctx context.Context) error {
 	return f.rejection()
 }
 
+// HasEnded reports whether Run has read all sources to their end.
+func (f *Flow) HasEnded() bool { return f.unread == 0 }
+
 // drain reads and ends the sources of n, beginning with those of a build input.
 func (n *node) drain() error {
 	if n.visited {
@@ -82,6 +85,7 @@ func (n *node) drain() error {
 		if err := n.readAll(); err != nil {
 			return err
 		}
+		n.flow.unread--
 		return n.end()
 	}
 	inputs := n.from
@@ -152,6 +156,7 @@ func (n *node) read(split connectors.Split, upcoming []connectors.Split) (err er
 		Described:    described,
 		Dictionaries: n.Enabled.Has(operator.EmitDictionaries),
 		SharedClient: n.flow.clients.Of(n.Spec.Name),
+		Statement:    n.flow.Statement,
 	}
 	req.Excludes = pushdown.Excludes(n.Where, n.Spec.Source, n.Out.Columns)
 	if req.Predicate, err = n.predicate(); err != nil {

@@ -102,6 +102,7 @@ func TestDefinitionsOfTheDatabase(t *testing.T) {
 	t.Run("exchanged columns", func(t *testing.T) { testDirectReadOfExchangedColumns(t, server) })
 	t.Run("added columns", func(t *testing.T) { testAddedColumns(t, server) })
 	t.Run("direct reads", func(t *testing.T) { testDirectReads(t, server) })
+	t.Run("one state", func(t *testing.T) { testOneStateOfTheDatabase(t, server) })
 }
 
 func testMeaningOfDefinitions(t *testing.T, server *servertest.Postgres) {
