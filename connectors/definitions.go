@@ -45,6 +45,8 @@ type Definition struct {
 	SQL string `json:"sql,omitempty"`
 	// Problem says why SQL is empty.
 	Problem string `json:"problem,omitempty"`
+	// Grant has the statements that solve Problem, if its cause is that the job's user may not use the object.
+	Grant string `json:"grant,omitempty"`
 
 	Columns    []string `json:"columns,omitempty"`    // of a plain view
 	Parameters string   `json:"parameters,omitempty"` // of a function, as in its statement

@@ -17,7 +17,7 @@ import (
 // listing therefore first reads a version of each object, which needs no lock. It deparses only the
 // objects that have changed, and keeps the earlier text of one whose tables are locked.
 
-// Every manifest contains the definitions, and any user of the database may add some. These limits apply
+// Every manifest contains the definitions, and several roles may add some. These limits apply
 // to each owner, so that one role cannot displace the objects of another. The oldest objects come first.
 const (
 	maxDefinitions     = 10_000
@@ -30,6 +30,18 @@ const (
 // Definitions implements connectors.Definer.
 func (d Database) Definitions(ctx context.Context, req connectors.TablesRequest, earlier []connectors.Definition) (
 	connectors.Defaults, []connectors.Definition, error) {
+	return d.definitions(ctx, definitionLister{matches: req.Matches}, earlier)
+}
+
+// DefinitionsOnceGranted returns the definitions that a job could use if its user had all privileges. It serves
+// to plan a job whose user has yet to get them.
+func (d Database) DefinitionsOnceGranted(ctx context.Context, req connectors.TablesRequest) (
+	connectors.Defaults, []connectors.Definition, error) {
+	return d.definitions(ctx, definitionLister{matches: req.Matches, assumesGrants: true}, nil)
+}
+
+func (d Database) definitions(ctx context.Context, l definitionLister, earlier []connectors.Definition) (
+	connectors.Defaults, []connectors.Definition, error) {
 	server := d.source(connectors.MirroredTable{}).database()
 	server.keepsZone = true
 	db, err := server.connect(ctx)
@@ -37,7 +49,7 @@ func (d Database) Definitions(ctx context.Context, req connectors.TablesRequest,
 		return connectors.Defaults{}, nil, err
 	}
 	defer release(db)
-	l := definitionLister{db: db, matches: req.Matches}
+	l.db = db
 	// Concurrent DDL can fail these queries with any code.
 	definitions, err := l.list(ctx, earlier)
 	if err != nil {
@@ -52,10 +64,11 @@ func (d Database) Definitions(ctx context.Context, req connectors.TablesRequest,
 
 // definitionLister makes one listing.
 type definitionLister struct {
-	db          *pgx.Conn
-	matches     func(connectors.TableName) bool
-	deadline    time.Time // for deparsing
-	incarnation string
+	db            *pgx.Conn
+	matches       func(connectors.TableName) bool
+	assumesGrants bool
+	deadline      time.Time // for deparsing
+	incarnation   string
 }
 
 // idOf returns connectors.Definition.ID. Each catalog has its own OIDs.
@@ -71,7 +84,7 @@ type listedDefinition struct {
 
 // withObjects selects the objects that may be definitions.
 const withObjects = `
-with objects(kind, class, oid, schema, name, owner, version, parts_class, parts) as (
+with objects(kind, class, oid, schema, name, owner, version, parts_class, parts) as not materialized (
 	select case relkind when 'v' then 'view' else 'materialized view' end, c.tableoid, c.oid, relnamespace, relname,
 		relowner, concat(w.xmin, array(select attname from pg_attribute where attrelid = c.oid order by attnum),
 			array(select indexrelid from pg_index where indrelid = c.oid order by 1)), w.tableoid, array[w.oid]
@@ -86,15 +99,70 @@ with objects(kind, class, oid, schema, name, owner, version, parts_class, parts)
 	from pg_type t where typtype in ('e', 'd')
 )`
 
-// definitionsQuery returns listedDefinitions as JSON, without text or version. It omits the objects of
-// extensions, some of which Sabot has built in.
-const definitionsQuery = withObjects + `
+// candidatesQuery returns the tables and views as JSON, and whether the user may read each.
+const candidatesQuery = `
+select json_build_object('oid', c.oid::bigint, 'schema', nspname, 'table', relname,
+	'readable', has_schema_privilege(n.oid, 'usage') and has_any_column_privilege(c.oid, 'select'))::text
+from pg_class c join pg_namespace n on n.oid = relnamespace
+where c.oid >= ` + firstUserOID + ` and relkind in ('r', 'p', 'v', 'm') and not relispartition and nspname !~ '^pg_'`
+
+// definitionsQuery returns listedDefinitions as JSON, without text or version. $2 has the relations that the
+// mirror reads.
+//
+// Each change of a listed object restarts the job, and by default everyone may use a new function or type. So
+// that not every role can do that, the query lists only what these relations depend on, and the objects of
+// their owners, of the database's owner, of the job's user, and of the members of these roles. It omits the
+// objects of extensions, some of which Sabot has built in.
+//
+// The type of a column needs no privilege, because the user reads its values anyway.
+const definitionsQuery = withObjects + `, mirrored as (
+	select tableoid, oid, relowner from pg_class where oid = any ($2::bigint[]::oid[])
+), trusted(role) as (
+	select relowner from mirrored
+	union select datdba from pg_database where datname = current_database()
+	union select oid from pg_roles where rolname = current_user
+), owners as materialized (
+	select owner from (select distinct owner from objects where oid >= ` + firstUserOID + ` offset 0) o
+	where owner in (table trusted) or exists (select from trusted where pg_has_role(owner, role, 'usage'))
+), needed as (
+	with recursive needs(class, oid, is_column) as (
+		select tableoid, oid, true from mirrored
+		union all
+		select class, oid, false from objects
+		where kind not like '%view' and oid >= ` + firstUserOID + ` and owner in (table owners)
+		union
+		select refclassid, refobjid, is_column and is_own and refclassid = 'pg_type'::regclass
+		from needs x, lateral (
+			select x.class, x.oid, true
+			union all select 'pg_class'::regclass, typrelid, true from pg_type t where x.class = t.tableoid and t.oid = x.oid
+				and typrelid <> 0
+			union all select w.tableoid, w.oid, false from pg_rewrite w where x.class = 'pg_class'::regclass
+				and ev_class = x.oid and ev_type = '1'
+			union all select k.tableoid, k.oid, false from pg_constraint k where x.class = 'pg_type'::regclass
+				and contypid = x.oid) part(class, oid, is_own),
+			lateral (select * from pg_depend where classid = part.class and objid = part.oid offset 0) d
+		where refclassid in ('pg_proc'::regclass, 'pg_type'::regclass) and refobjid >= ` + firstUserOID + `)
+	select class, oid, bool_or(is_column and class = 'pg_type'::regclass) as is_column
+	from (table needs union all select class, oid, false from objects where owner in (table owners)) x group by 1, 2
+)
 select json_build_object('kind', kind, 'oid', oid::bigint, 'schema', nspname, 'name', name,
-	'owner', pg_get_userbyid(owner))::text
-from (select kind, o.oid, nspname, name, owner, row_number() over (partition by owner order by o.oid) as place
-	from objects o join pg_namespace n on n.oid = o.schema
-	where o.oid >= ` + firstUserOID + ` and nspname !~ '^pg_' and nspname <> 'information_schema'
-		and not exists (select from pg_depend where classid = class and objid = o.oid and deptype = 'e')) found
+	'owner', pg_get_userbyid(owner), 'grant', case when is_column then '' else concat_ws('; ',
+		case when not has_schema_privilege(schema, 'usage')
+			then format('grant usage on schema %I to %I', nspname, current_user) end,
+		case when kind = 'function' and not has_function_privilege(oid, 'execute')
+				then format('grant execute on function %I.%I(%s) to %I', nspname, name,
+					(select oidvectortypes(proargtypes) from pg_proc p where p.oid = found.oid), current_user)
+			when kind like '%view' and not has_table_privilege(oid, 'select')
+				then format('grant select on %I.%I to %I', nspname, name, current_user)
+			when kind in ('enum', 'domain') and not has_type_privilege(oid, 'usage')
+				then format('grant usage on type %I.%I to %I', nspname, name, current_user) end) end)::text
+from (select kind, o.oid, schema, nspname, name, owner, is_column,
+		row_number() over (partition by owner order by o.oid) as place
+	from needed x, lateral (
+		select kind, class, oid, schema, name, owner from objects where class = x.class and oid = x.oid offset 0) o,
+		lateral (select nspname from pg_namespace where oid = o.schema offset 0) n
+	where x.oid >= ` + firstUserOID + ` and nspname !~ '^pg_' and nspname <> 'information_schema'
+		and not exists (select from pg_depend where classid = o.class and objid = o.oid and deptype = 'e')) found
 where place <= $1 order by oid`
 
 // versionsQuery returns a JSON string for each kind in $1 and OID in $2. A version covers the names of all
@@ -201,6 +269,10 @@ func (l *definitionLister) list(ctx context.Context, earlier []connectors.Defini
 		if !ok {
 			d.Problem = "its text could not be read yet, as while a migration locks its tables"
 		}
+		if row.Grant != "" { // Its name and parameters remain, so that a call does not choose another overload.
+			d = connectors.Definition{Version: d.Version, Parameters: d.Parameters, Grant: row.Grant,
+				Problem: "the job's user has no privilege for it in the database"}
+		}
 		d.Kind, d.Schema, d.Name, d.ID, d.Owner = row.Kind, row.Schema, row.Name, row.ID, row.Owner
 		all = append(all, d)
 	}
@@ -220,6 +292,9 @@ func (l *definitionLister) update(ctx context.Context, objects []listedDefinitio
 	}
 	for i, version := range versions {
 		objects[i].Version = version
+		if objects[i].Grant != "" { // The listing omits its text, which must be read again after a grant.
+			objects[i].Version += " denied"
+		}
 	}
 	l.deadline = wall.Now().Add(maxDeparsing)
 	bytes := 0
@@ -254,13 +329,36 @@ func (l *definitionLister) listObjects(ctx context.Context) (_ []listedDefinitio
 	if l.incarnation, err = incarnationOf(ctx, l.db); err != nil {
 		return nil, err
 	}
-	listed, err := queryJSON[listedDefinition](ctx, l.db, definitionsQuery, maxDefinitions)
+	mirrored, err := l.mirroredRelations(ctx)
+	if err != nil {
+		return nil, err
+	}
+	listed, err := queryJSON[listedDefinition](ctx, l.db, definitionsQuery, maxDefinitions, mirrored)
 	for i, d := range listed {
 		listed[i].ID = l.idOf(d.Kind, d.OID)
+		if l.assumesGrants {
+			listed[i].Grant = ""
+		}
 	}
 	return slices.DeleteFunc(listed, func(d listedDefinition) bool {
 		return d.IsRelation() && !l.matches(connectors.TableName{Schema: d.Schema, Table: d.Name})
 	}), err
+}
+
+// mirroredRelations returns the OIDs of the matching tables and views that the user may read.
+func (l *definitionLister) mirroredRelations(ctx context.Context) (oids []int64, _ error) {
+	type candidate struct {
+		connectors.TableName
+		OID      int64
+		Readable bool
+	}
+	candidates, err := queryJSON[candidate](ctx, l.db, candidatesQuery)
+	for _, c := range candidates {
+		if (c.Readable || l.assumesGrants) && l.matches(c.TableName) {
+			oids = append(oids, c.OID)
+		}
+	}
+	return oids, err
 }
 
 // deparse adds the text of some objects to known. It bisects them to skip any that the server refuses.

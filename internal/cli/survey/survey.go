@@ -121,8 +121,8 @@ func Database(ctx context.Context, url, job, name string) (*Survey, error) {
 	if preparation != nil {
 		s.Publication, s.Preparation = preparation.Publication, statementsFor(preparation, s.Tables)
 	}
-	if definer, ok := db.(connectors.Definer); ok {
-		s.Defaults, s.definitions, err = definer.Definitions(ctx, req, nil)
+	if pg, ok := db.(postgres.Database); ok {
+		s.Defaults, s.definitions, err = pg.DefinitionsOnceGranted(ctx, req)
 	}
 	return s, err
 }

@@ -347,6 +347,9 @@ func originOf(d plan.MirrorDefinition) binder.Origin {
 	case connectors.EnumDefinition, connectors.DomainDefinition:
 		remedy = "Cast to a built-in type instead"
 	}
+	if d.Grant != "" {
+		remedy = "To let the job's clients use it, run this there: " + d.Grant
+	}
 	return binder.Origin{ID: d.ID, Object: d.String(), Remedy: remedy}
 }
 

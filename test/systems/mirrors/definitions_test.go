@@ -99,6 +99,8 @@ func TestDefinitionsOfTheDatabase(t *testing.T) {
 	t.Run("layers", func(t *testing.T) { testLayersOfARestrictedOwner(t, server) })
 	t.Run("costly views", func(t *testing.T) { testCostlyViews(t, server) })
 	t.Run("limits", func(t *testing.T) { testLimitsOfDefinitions(t, server) })
+	t.Run("privileges", func(t *testing.T) { testPrivilegesOfTheJob(t, server) })
+	t.Run("strangers", func(t *testing.T) { testDefinitionsOfStrangers(t, server) })
 	t.Run("exchanged columns", func(t *testing.T) { testDirectReadOfExchangedColumns(t, server) })
 	t.Run("added columns", func(t *testing.T) { testAddedColumns(t, server) })
 	t.Run("direct reads", func(t *testing.T) { testDirectReads(t, server) })
@@ -379,6 +381,7 @@ func testLimitsOfDefinitions(t *testing.T, server *servertest.Postgres) {
 			execute format('create function f%s() returns int language plpgsql set search_path = %L as $f$ begin end $f$',
 				i, repeat('x', 250000));
 		end loop; end $$;
+		create table hoard (id int);
 		reset role;
 		create type mood as enum ('glad');
 		create view moods as select '{glad}'::mood[] as m`)
