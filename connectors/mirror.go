@@ -64,13 +64,21 @@ type ListedTable struct {
 	Splits []Split
 	// Unreadable maps the columns that Schema omits to the reason. A mirror must exclude them.
 	Unreadable map[string]string
+	// GeneratedFrom maps each generated column to the columns that its expression reads.
+	GeneratedFrom map[string][]string
 	// Problem says why the table cannot be mirrored, and what to do. If it is set, Schema may be nil.
 	Problem string
 	// KeySQL has the statements that solve Problem, if its cause is that the log does not identify rows.
 	KeySQL []string
+	// HasRowSecurity means that the database hides some rows from some users; see RowSecurityWarning.
+	HasRowSecurity bool
 
 	Rows, Bytes int64 // the server's estimates; 0 if unknown
 }
+
+// RowSecurityWarning is shown once to the user who sets up a job, if any of its tables has row-level security.
+const RowSecurityWarning = "the job's readers bypass row-level security: whoever may read a table, a view of it or " +
+	"its copy gets the rows of all users. Give them only views that select the rows they may see"
 
 // MirroredTable is the argument of Database.Mirrored.
 type MirroredTable struct {

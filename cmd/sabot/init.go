@@ -11,6 +11,7 @@ import (
 
 	"github.com/dustin/go-humanize/english"
 
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base/secret"
 	"github.com/sabot-stream/sabot/internal/cli/scaffold"
 	"github.com/sabot-stream/sabot/internal/cli/survey"
@@ -179,6 +180,9 @@ func printSurvey(w io.Writer, s *survey.Survey, hasLake bool) {
 		}
 	}
 	printList(w, "The job excludes these. To read one after all, remove it from exclude in job.sql:", excluded)
+	if s.HasRowSecurity {
+		fmt.Fprintf(w, "\nWarning: %s.\n", connectors.RowSecurityWarning)
+	}
 	if len(s.Preparation) > 0 {
 		fmt.Fprintf(w, "\nThe job's user cannot publish the tables. Run this SQL as an administrator. "+
 			"It also serves the deployed job:\n\n    %s;\n", strings.Join(s.Preparation, ";\n    "))

@@ -44,11 +44,12 @@ func TestInitPreparesEachCopyOfTheJob(t *testing.T) {
 	db.Exec("create role reader login replication",
 		"create table orders (id int primary key); insert into orders values (1), (2); grant select on orders to reader",
 		`create schema crm; create table crm."Users" (id int primary key); insert into crm."Users" values (2)`,
-		"create table log (line text); create table sessions (token text primary key)")
+		"create table log (line text); create table sessions (token text primary key)",
+		`create materialized view crm.ids as table crm."Users"`)
 	url := strings.Replace(db.URL, "//postgres@", "//reader@", 1)
 	t.Setenv("PGURL", url)
 	t.Chdir(t.TempDir())
-	printed := says(t, 0, []string{"init", "--from", url, "shop"}, "Views can read 2 tables")
+	printed := says(t, 0, []string{"init", "--from", url, "shop"}, "Views can read 2 tables", "Sabot can keep 1 of")
 	db.Exec(regexp.MustCompile(`(?m)^ +(create|alter|grant) .*;$`).FindAllString(printed, -1)...)
 	if got := db.Rows("select tablename::text from pg_publication_tables"); len(got) != 3 {
 		t.Errorf("the publication has %q, want all tables but the excluded one", got)
@@ -68,6 +69,32 @@ func TestInitPreparesEachCopyOfTheJob(t *testing.T) {
 		says(t, 0, []string{"sql", "--bucket", bucket, "-c", "table shop.v"}, "42")
 	}
 	says(t, 0, []string{"cost", "shop", "--bucket", "deployed", "--event-rate=1", "--on=container"}, "8 custom metrics")
+}
+
+func TestInitAndCheckWarnOfWhatReadersSee(t *testing.T) {
+	db := servertest.StartPostgres(t).Database(t)
+	db.Exec("create table orders (id int primary key)",
+		"create table users (id int primary key, password text, hint text generated always as (upper(password)) stored)")
+	t.Setenv("PGURL", db.URL)
+	t.Chdir(t.TempDir())
+	var declared string
+	for _, table := range []string{"orders", "users"} {
+		declared += fmt.Sprintf(`create table %s with (connector = 'postgres', url = '${PGURL}', table = '%[1]s',
+			create = true); create materialized view all_%[1]s as table %[1]s;`, table)
+	}
+	if err := os.WriteFile("declared.sql", []byte(declared), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for want, job := range []string{"open", "secured"} {
+		for _, command := range []string{"init --from " + db.URL + " " + job, "check " + job + "/job.sql",
+			"check declared.sql"} {
+			if printed := says(t, 0, strings.Fields(command)); strings.Count(printed, "row-level security") != want {
+				t.Errorf("%s must warn of row-level security %d times:\n%s", command, want, printed)
+			}
+		}
+		db.Exec("alter table orders enable row level security; alter table users enable row level security")
+	}
+	says(t, 0, []string{"check", "open/job.sql"}, `"hint" of table public.users is generated from an excluded column`)
 }
 
 func TestInitFindsMaterializedViews(t *testing.T) {

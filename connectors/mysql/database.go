@@ -71,7 +71,7 @@ func (d Database) Tables(ctx context.Context, req connectors.TablesRequest) ([]c
 	var tables []connectors.ListedTable
 	for _, t := range catalog.Sorted() {
 		listed := connectors.ListedTable{Name: t.Name, Splits: splitsOf(t), Problem: c.problem(t), Rows: t.Rows,
-			Bytes: t.Bytes}
+			Bytes: t.Bytes, GeneratedFrom: generatedFrom(t)}
 		if listed.Schema, listed.Unreadable, err = c.schema(t); err != nil {
 			return nil, err
 		}

@@ -237,7 +237,7 @@ func TestLogExplainsExcludedColumns(t *testing.T) {
 			"dropped": {"alter table $ drop secret, add email text", true},
 			"moved":   {"alter table $ modify secret text first, add email text", true},
 			"leaked":  {"alter table $ rename column secret to x; alter table $ change X y text, add secret text", false},
-			"derived": {"alter table $ add email text as (secret) after name", false},
+			"derived": {"alter table $ add email text as (secret) after name", true}, // It is excluded too.
 			"hidden": {"alter table $ add email text first; set sql_log_bin = 0; " +
 				"alter table $ drop name, rename column secret to name; set sql_log_bin = 1", false},
 		}

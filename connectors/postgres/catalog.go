@@ -142,6 +142,7 @@ type catalog struct {
 	IsListed        bool   // by lists of values
 	Logged          bool   // an ordinary or partitioned table that is neither unlogged nor temporary
 	RowSecurity     bool   // policies apply to this user
+	HasRowSecurity  bool   // it is enabled, even if this user bypasses it
 	Owner           string
 	Children        []child
 	Listed          string // a publication of updates or deletes with a column list for the table or a relative

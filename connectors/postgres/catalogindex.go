@@ -75,6 +75,7 @@ func (x *catalogIndex) catalog(oid uint32, publication string) *catalog {
 		IsListed:        r.Partitioning.List,
 		Logged:          r.Logged && (r.Kind == "r" || r.Kind == "p"),
 		RowSecurity:     r.RowSecurity,
+		HasRowSecurity:  r.HasRowSecurity,
 		Owner:           r.Owner,
 		Readable:        r.Readable,
 		Attributes:      r.Attributes,

@@ -67,7 +67,7 @@ select c.oid::bigint, c.relfilenode::bigint as file, c.reltoastrelid::bigint as 
 		join pg_opclass k on k.oid = partclass[0] and opcdefault where partrelid = c.oid and partnatts = 1) as partitioning,
 	c.relnatts as attributes, row_security_active(c.oid) as rowsecurity, pg_has_role(c.relowner, 'usage') as owned,
 	has_table_privilege(c.oid, 'select') and has_schema_privilege(n.oid, 'usage') as readable,
-	pg_get_userbyid(c.relowner) as owner,
+	pg_get_userbyid(c.relowner) as owner, c.relrowsecurity as hasrowsecurity,
 	greatest(c.reltuples, 0)::bigint as rows, current_setting('block_size')::bigint *
 		(c.relpages::bigint + coalesce((select relpages from pg_class where oid = c.reltoastrelid), 0)) as bytes,
 	c.relispartition and not exists (select from pg_attribute a join pg_attribute s using (attrelid)
@@ -114,6 +114,7 @@ type relationRow struct {
 		List   bool
 	}
 	RowSecurity     bool
+	HasRowSecurity  bool
 	Owned, Readable bool
 	Owner           string
 	Rows, Bytes     int64

@@ -118,3 +118,10 @@ func (s Source) checkFirstStart(ctx context.Context, db *pgx.Conn, c *catalog, s
 	}
 	return f.err(" as an administrator")
 }
+
+// noteRowSecurity warns in a check if the table has row-level security.
+func (c *catalog) noteRowSecurity(ctx context.Context) {
+	if c.HasRowSecurity {
+		dryrun.Note(ctx, "%s", connectors.RowSecurityWarning)
+	}
+}

@@ -56,6 +56,17 @@ func (e expression) differsIn(partition []expression) bool {
 	return i < 0 || (e.SQL != "" && partition[i].SQL != "" && partition[i].SQL != e.SQL)
 }
 
+// generatedFrom returns connectors.ListedTable.GeneratedFrom.
+func (c *catalog) generatedFrom() map[string][]string {
+	inputs := map[string][]string{}
+	for _, column := range c.Columns {
+		if column.Generated != 0 {
+			inputs[column.Name] = column.Inputs
+		}
+	}
+	return inputs
+}
+
 // whyNotGenerated returns the reason why the logged columns of a row do not determine a generated
 // column, or "".
 func (c *catalog) whyNotGenerated(column *sourceColumn) string {

@@ -125,7 +125,9 @@ func (d Database) tables(ctx context.Context, req connectors.TablesRequest) ([]c
 			Name: s.mirror.Name, Schema: s.schema(c, s.mirroredFields(c), incarnation, nil), Splits: c.splits(),
 			Unreadable: s.unreadable(c), Problem: s.problem(c, user), Rows: c.Rows, Bytes: c.Bytes,
 			ID: tableID(incarnation, c.OID), KeySQL: s.keySQL(c, user), Owner: c.Owner,
+			GeneratedFrom: c.generatedFrom(), HasRowSecurity: c.HasRowSecurity,
 		})
+		c.noteRowSecurity(ctx)
 		if len(s.obstacles(c, user).problems) == 0 {
 			capturable = append(capturable, c)
 		}

@@ -104,6 +104,7 @@ func (s Source) describe(ctx context.Context, req connectors.DescribeRequest) (
 	if err != nil {
 		return nil, nil, err
 	}
+	c.noteRowSecurity(ctx)
 	if req.ChecksLog {
 		if err := s.checkLog(ctx, db, req, c); err != nil {
 			return nil, nil, err

@@ -14,6 +14,7 @@ import (
 
 	"github.com/dustin/go-humanize/english"
 
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/base/clock"
 	"github.com/sabot-stream/sabot/internal/base/dryrun"
@@ -135,6 +136,7 @@ func (r *Report) Err() error {
 // Print writes all findings, and returns the number of problems.
 func (r *Report) Print(w io.Writer) (problems int) {
 	const indent = "        "
+	hasWarned := false
 	for _, s := range r.sections {
 		s.mu.Lock()
 		verdict, lines := "ok  ", slices.Clone(s.problems)
@@ -143,6 +145,12 @@ func (r *Report) Print(w io.Writer) (problems int) {
 			verdict = "FAIL"
 		}
 		for _, note := range s.notes {
+			if note == connectors.RowSecurityWarning { // It concerns the whole job.
+				if hasWarned {
+					continue
+				}
+				hasWarned = true
+			}
 			lines = append(lines, "note: "+note)
 		}
 		s.mu.Unlock()

@@ -49,6 +49,8 @@ type Survey struct {
 	SetAside []Finding   // the tables that it would set aside
 	Setup    []string    // the problems of the server, with their remedies
 
+	HasRowSecurity bool // of any of Tables
+
 	// Publication is the value of the option publication. It is set if the job's user cannot publish all
 	// tables. An administrator must then run the statements in Preparation, in order.
 	Publication string
@@ -218,6 +220,7 @@ func Listing(server Server, db connectors.Database, listed []connectors.ListedTa
 			continue
 		}
 		found := byName[t.Name()]
+		s.HasRowSecurity = s.HasRowSecurity || found.HasRowSecurity
 		s.Tables = append(s.Tables, Table{found.Name, t.Listing.Columns, t.Key, found.Rows, found.Bytes})
 	}
 	return s, nil

@@ -17,7 +17,7 @@ import (
 // An excluded column often holds secrets, so it stays excluded when it or its table is renamed, for as long
 // as the mirror has the pattern that first matched it. If the server has no ids to prove a rename, the
 // table is set aside whenever there may have been one, unless the log rules that out. So is a new table that looks
-// like a copy of such a table.
+// like a copy of such a table. A column that is generated from an excluded one is excluded by the same pattern.
 
 func hasColumn(excluded []plan.ExcludedColumn, name string) bool {
 	return slices.ContainsFunc(excluded, func(c plan.ExcludedColumn) bool { return c.Name == name })
@@ -76,16 +76,38 @@ func (m *Mirror) excludedColumns(listed connectors.ListedTable, predecessors []p
 	}
 	names := append(columnNames(listed.Schema), slices.Sorted(maps.Keys(listed.Unreadable))...)
 	identity, object := connectors.IdentityOf(listed.Schema), objectOf(listed.Schema)
+	patterns := map[string]string{}
+	for _, name := range names {
+		id, _ := identity.IDOf(name)
+		patterns[name] = m.excludedBy(listed.Name, name, id, object, predecessors)
+	}
+	excludeGenerated(listed.GeneratedFrom, patterns)
 	included := 0
 	for i, name := range names {
 		id, _ := identity.IDOf(name)
-		if pattern := m.excludedBy(listed.Name, name, id, object, predecessors); pattern != "" {
+		if pattern := patterns[name]; pattern != "" {
 			excluded = append(excluded, plan.ExcludedColumn{Name: name, ID: id, Pattern: pattern, After: included})
 		} else if i < listed.Schema.NumFields() {
 			included++
 		}
 	}
 	return excluded
+}
+
+// excludeGenerated gives each generated column that has no pattern the pattern of an excluded input, whose values
+// it might reveal. In MySQL, an input may be generated too.
+func excludeGenerated(generatedFrom map[string][]string, patterns map[string]string) {
+	generated := slices.Sorted(maps.Keys(generatedFrom))
+	for spreads := true; spreads; {
+		spreads = false
+		for _, name := range generated {
+			for _, input := range generatedFrom[name] {
+				if patterns[name] == "" && patterns[input] != "" {
+					patterns[name], spreads = patterns[input], true
+				}
+			}
+		}
+	}
 }
 
 // doubt returns a column that is not excluded, but may have the values of one that is, and the reason to think so.
@@ -235,7 +257,8 @@ func (m *Mirror) hasPattern(text string) bool {
 }
 
 // CheckExcluded looks for patterns that probably miss their intended target. It returns an error
-// if one lacks the schema before a table and a column, and warns of columns that do not exist.
+// if one lacks the schema before a table and a column, and warns of columns that do not exist, and of
+// generated columns that are excluded only because of their inputs.
 func (m *Mirror) CheckExcluded(listed []connectors.ListedTable, tables []Table) (warnings []string, err error) {
 	for _, p := range m.exclude {
 		isUsed := slices.ContainsFunc(tables, func(t Table) bool {
@@ -259,5 +282,22 @@ func (m *Mirror) CheckExcluded(listed []connectors.ListedTable, tables []Table) 
 			warnings = append(warnings, fmt.Sprintf("%q in exclude matches no column", p.text))
 		}
 	}
-	return warnings, nil
+	return append(warnings, m.warnOfGenerated(listed, tables)...), nil
+}
+
+func (m *Mirror) warnOfGenerated(listed []connectors.ListedTable, tables []Table) (warnings []string) {
+	excluded := map[connectors.TableName][]plan.ExcludedColumn{}
+	for _, t := range tables {
+		excluded[nameOf(t.MirrorTable)] = t.Excluded
+	}
+	for _, t := range listed {
+		isExcluded := func(column string) bool { return hasColumn(excluded[t.Name], column) }
+		for _, c := range excluded[t.Name] {
+			if m.patternFor(t.Name, c.Name) == "" && slices.ContainsFunc(t.GeneratedFrom[c.Name], isExcluded) {
+				warnings = append(warnings, fmt.Sprintf("column %q of table %s is generated from an excluded column, so it "+
+					"is excluded too: add '%[2]s.%[1]s' to exclude to confirm that", c.Name, t.Name))
+			}
+		}
+	}
+	return warnings
 }

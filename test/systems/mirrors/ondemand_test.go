@@ -170,6 +170,8 @@ func TestMirrorOnDemandInPostgres(t *testing.T) {
 		}
 	})
 
+	checkGeneratedSecrets(r, db.Exec, "hint text generated always as (upper(password)) stored")
+
 	db.Exec("create schema old", "create table old.orders (id int primary key)", "insert into old.orders values (9)")
 	r.runWith(`ids as select id from old.orders`)
 	r.expect(`table meters.ids union all table old.orders`, "9 9")
@@ -243,4 +245,5 @@ func TestMirrorOnDemandInMySQL(t *testing.T) {
 	t.Parallel()
 	r := newOnDemandRig(t, fmt.Sprintf("connector = 'mysql', url = '%s'", db.URL))
 	editOnDemand(r, db.Exec, func(...string) {})
+	checkGeneratedSecrets(r, db.Exec, "`größe` text as (upper(Password))", "hint text as (lower(`größe`)) stored")
 }
