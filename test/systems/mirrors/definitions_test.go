@@ -105,6 +105,7 @@ func TestDefinitionsOfTheDatabase(t *testing.T) {
 	t.Run("added columns", func(t *testing.T) { testAddedColumns(t, server) })
 	t.Run("direct reads", func(t *testing.T) { testDirectReads(t, server) })
 	t.Run("one state", func(t *testing.T) { testOneStateOfTheDatabase(t, server) })
+	t.Run("keys and snapshots", func(t *testing.T) { testKeysAndSnapshots(t, server) })
 }
 
 func testMeaningOfDefinitions(t *testing.T, server *servertest.Postgres) {

@@ -1,8 +1,14 @@
 package mirrors
 
 import (
+	"bytes"
+	"errors"
+	"io"
+	"strings"
 	"testing"
 
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
+	"github.com/sabot-stream/sabot/internal/sql/session"
 	"github.com/sabot-stream/sabot/internal/testutil/servertest"
 )
 
@@ -31,4 +37,58 @@ func testOneStateOfTheDatabase(t *testing.T, server *servertest.Postgres) {
 	r.more += "create materialized view buyers as select who from orders;"
 	r.run()
 	r.expect(mixed, "1300,1300")
+}
+
+// pausingClient runs a function when it receives its first bytes.
+type pausingClient struct {
+	pause func()
+	text  bytes.Buffer
+}
+
+func (c *pausingClient) Write(p []byte) (int, error) {
+	if c.text.Len() == 0 {
+		c.pause()
+	}
+	return c.text.Write(p)
+}
+
+func testKeysAndSnapshots(t *testing.T, server *servertest.Postgres) {
+	r := newTwins(t, server, `create table items (ord int, n int, primary key (ord, n));
+		insert into items select i / 2, i % 2 from generate_series(0, 99999) i;
+		create view lines as select ord as id, n from items; analyze`)
+	r.connectServer()
+	// A client reads the tables of the job, and the owner those of the shell's own mirror.
+	for prefix, s := range map[string]*session.Session{"": r.sessions.ClientSession(), "db.": r.sessions.Session()} {
+		run := func(query string, out io.Writer) error {
+			return s.Run(r.Ctx, "query", strings.ReplaceAll(query, "@", prefix), session.CSV(out))
+		}
+		for query, want := range map[string]int64{
+			"select n from @items where ord = 7 and n = 1":                     1,
+			"select n from @items where ord in (7, 8, 7, null)":                4,
+			"select n from @items where ord = any ('{7,8}')":                   4,
+			"select n from lines where id = 7":                                 2,
+			"select n from @items join @orders on ord = cents where id = 2":    3,
+			"select n from @items join @orders on ord = cents where id = 1000": 0,
+		} {
+			before := s.RowsRead.Load()
+			if err := run(query, io.Discard); err != nil || s.RowsRead.Load()-before != want {
+				t.Errorf("%s (@ = %q) has read %d rows, want %d: %v", query, prefix, s.RowsRead.Load()-before, want, err)
+			}
+		}
+
+		// The first row is too large to be held back, so the client gets it before the second table is read.
+		r.from.Exec("update users set name = 'old'")
+		const both = `select repeat('x', 9000000 + who), repeat('y', 9000000 + who) from @orders where id = 1
+			union all select '', name from @users where id = 1`
+		client := &pausingClient{pause: func() { r.from.Exec("update users set name = 'new'") }}
+		if err := run(both, client); err != nil || !strings.HasSuffix(client.text.String(), ",old\n") {
+			t.Errorf("@ = %q: the second table has a later state than the first: %v", prefix, err)
+		}
+
+		client = &pausingClient{pause: func() { r.from.Exec("truncate users; insert into users values (1)") }}
+		err := run(both, client)
+		if e, ok := errors.AsType[*session.Error](err); !ok || e.State != sqlstate.SerializationFailure {
+			t.Errorf("@ = %q: a statement that was in the way of a migration has ended with %v", prefix, err)
+		}
+	}
 }
