@@ -68,6 +68,9 @@ type ListedTable struct {
 	GeneratedFrom map[string][]string
 	// Problem says why the table cannot be mirrored, and what to do. If it is set, Schema may be nil.
 	Problem string
+	// OfStranger means that the job's user may not read the table, and that its owner has nothing to do with the
+	// tables that the user may read. A job ignores such a table if it is new, or any role could restart the job.
+	OfStranger bool
 	// KeySQL has the statements that solve Problem, if its cause is that the log does not identify rows.
 	KeySQL []string
 	// HasRowSecurity means that the database hides some rows from some users; see RowSecurityWarning.

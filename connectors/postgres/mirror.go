@@ -113,6 +113,10 @@ func (d Database) tables(ctx context.Context, req connectors.TablesRequest) ([]c
 	if err != nil {
 		return nil, err
 	}
+	strangers, err := findStrangers(ctx, db, catalogs)
+	if err != nil {
+		return nil, err
+	}
 	var tables []connectors.ListedTable
 	var capturable []*catalog
 	user := db.Config().User
@@ -126,6 +130,7 @@ func (d Database) tables(ctx context.Context, req connectors.TablesRequest) ([]c
 			Unreadable: s.unreadable(c), Problem: s.problem(c, user), Rows: c.Rows, Bytes: c.Bytes,
 			ID: tableID(incarnation, c.OID), KeySQL: s.keySQL(c, user), Owner: c.Owner,
 			GeneratedFrom: c.generatedFrom(), HasRowSecurity: c.HasRowSecurity,
+			OfStranger: slices.Contains(strangers, c.Owner),
 		})
 		c.noteRowSecurity(ctx)
 		if len(s.obstacles(c, user).problems) == 0 {
@@ -164,6 +169,36 @@ func listTables(ctx context.Context, db *pgx.Conn) ([]connectors.TableName, erro
 		return cmp.Or(strings.Compare(a.Schema, b.Schema), strings.Compare(a.Table, b.Table))
 	})
 	return names, nil
+}
+
+// findStrangers returns the owners of unreadable tables that definitionsQuery would not trust either. There
+// are none while the user may read no table, as before its first grants. Some catalogs may be nil.
+func findStrangers(ctx context.Context, db *pgx.Conn, catalogs []*catalog) (strangers []string, _ error) {
+	isRead := map[string]bool{}
+	for _, c := range catalogs {
+		if c != nil {
+			isRead[c.Owner] = isRead[c.Owner] || c.Readable
+		}
+	}
+	var read, others []string
+	for owner, is := range isRead {
+		if is {
+			read = append(read, owner)
+		} else {
+			others = append(others, owner)
+		}
+	}
+	if len(read) == 0 || len(others) == 0 {
+		return nil, nil
+	}
+	err := db.QueryRow(ctx, `select array(select rolname::text from pg_roles o where rolname = any ($1::text[])
+		and not exists (select from pg_roles r where pg_has_role(o.oid, r.oid, 'usage') and (r.rolname = any ($2::text[])
+			or r.rolname = current_user or r.oid = (select datdba from pg_database where datname = current_database()))))`,
+		others, read).Scan(&strangers)
+	if err != nil {
+		return nil, fmt.Errorf("look up the owners of the tables: %w", err)
+	}
+	return strangers, nil
 }
 
 // checkMirrorSetup is checkSetup for the objects that the tables of a mirror share.

@@ -192,8 +192,21 @@ func (p *mirrorPlanner) plan(ctx context.Context, m *mirror.Mirror) ([]mirror.Ta
 	return tables, nil
 }
 
+// list returns the tables of a mirror. It omits those of strangers, unless the committed plan has them.
 func (p *mirrorPlanner) list(ctx context.Context, m *mirror.Mirror) ([]connectors.ListedTable, error) {
-	return m.From.Tables(ctx, p.request(m))
+	req, was := p.request(m), p.was.MirrorOf(m.Name)
+	all, err := m.From.Tables(ctx, req)
+	var listed []connectors.ListedTable
+	for _, t := range all {
+		if t.OfStranger {
+			if _, isPlanned := was.Table(t.Name.Schema, t.Name.Table); !isPlanned {
+				req.Warn(fmt.Sprintf("it ignores the tables of role %s, because its user may read none of them", t.Owner))
+				continue
+			}
+		}
+		listed = append(listed, t)
+	}
+	return listed, err
 }
 
 func (p *mirrorPlanner) request(m *mirror.Mirror) connectors.TablesRequest {

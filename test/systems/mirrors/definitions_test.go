@@ -101,6 +101,7 @@ func TestDefinitionsOfTheDatabase(t *testing.T) {
 	t.Run("limits", func(t *testing.T) { testLimitsOfDefinitions(t, server) })
 	t.Run("privileges", func(t *testing.T) { testPrivilegesOfTheJob(t, server) })
 	t.Run("strangers", func(t *testing.T) { testDefinitionsOfStrangers(t, server) })
+	t.Run("tables of strangers", func(t *testing.T) { testTablesOfStrangers(t, server) })
 	t.Run("exchanged columns", func(t *testing.T) { testDirectReadOfExchangedColumns(t, server) })
 	t.Run("added columns", func(t *testing.T) { testAddedColumns(t, server) })
 	t.Run("direct reads", func(t *testing.T) { testDirectReads(t, server) })

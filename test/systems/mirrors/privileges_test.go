@@ -103,6 +103,35 @@ func testDefinitionsOfStrangers(t *testing.T, server *servertest.Postgres) {
 	}
 }
 
+func testTablesOfStrangers(t *testing.T, server *servertest.Postgres) {
+	r := &twins{}
+	r.from = server.Database(t)
+	t.Cleanup(r.from.DropSlots)
+	source := asUser(t, r.from, "modest")
+	r.from.Exec(`create role shop; create role tenant; grant create on schema public to shop, tenant;
+		set role shop; create table orders (id int primary key); grant select on orders to modest; reset role;
+		create publication p for table orders with (publish_via_partition_root = true)`)
+	r.define(t, func() string {
+		return "create mirror db from (connector = 'postgres', create = true, publication = 'p', url = '" + source + "');"
+	})
+	for _, step := range []struct{ sql, want string }{
+		{"set role tenant; create table noise (id int primary key)", "orders"},
+		{"set role shop; create table refunds (id int primary key)", "orders refunds"},
+		{"set role tenant; grant select on noise to modest", "noise orders refunds"},
+		{"set role tenant; revoke select on noise from modest; create table more (id int)", "noise orders refunds"},
+	} {
+		r.from.Exec(step.sql, "reset role")
+		r.run()
+		var names []string
+		for _, table := range mirrorsOf(t, r.Manifest()).MirrorOf("db").Tables {
+			names = append(names, table.Table)
+		}
+		if got := strings.Join(names, " "); got != step.want {
+			t.Errorf("after %s, the plan has the tables %s, want %s", step.sql, got, step.want)
+		}
+	}
+}
+
 // checkGeneratedSecrets must follow editOnDemand. The definitions add columns that are generated from a password.
 func checkGeneratedSecrets(r *mirrorRig, exec func(...string), definitions ...string) {
 	r.runWith()
