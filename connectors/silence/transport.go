@@ -3,6 +3,7 @@ package silence
 import (
 	"cmp"
 	"context"
+	"crypto/tls"
 	"io"
 	"net"
 	"net/http"
@@ -34,10 +35,18 @@ func (t Transport) RoundTrip(r *http.Request) (*http.Response, error) {
 	var conn atomic.Pointer[net.Conn]
 	w := newWatch(ctx, r.URL.Host, t.Limit, func() {
 		t.CloseIdleConnections()
-		cancel()
-		if c := conn.Load(); c != nil { // HTTP/2 would only cancel the stream, and send the retry the same way
-			withoutTLS(*c).Close()
+		c := conn.Load()
+		if c == nil || !isHTTP2(*c) {
+			cancel() // If the connection were closed first, Base might repeat the request.
+			if c != nil {
+				withoutTLS(*c).Close()
+			}
+			return
 		}
+		// HTTP/2 would only cancel the stream, and send the retry the same way. So the request must fail
+		// through the end of its connection, which Base has taken out of its pool by then.
+		withoutTLS(*c).Close()
+		time.AfterFunc(time.Second, cancel)
 	})
 	finish := func() {
 		w.stop()
@@ -58,6 +67,11 @@ func (t Transport) RoundTrip(r *http.Request) (*http.Response, error) {
 	}
 	response.Body = download{response.Body, w, finish}
 	return response, nil
+}
+
+func isHTTP2(conn net.Conn) bool {
+	secure, ok := conn.(*tls.Conn)
+	return ok && secure.ConnectionState().NegotiatedProtocol == "h2"
 }
 
 // upload is the body of a request. The transport reads more of it whenever it has sent the last
