@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -234,6 +236,8 @@ func TestSinkNoticesAnotherHistory(t *testing.T) {
 			foreignCommit, expireAll}, connectors.Diverged, "1 4"},
 		"replaced and expired": {[]func(*testing.T, Table){replace, foreignCommit, foreignCommit, expireAll},
 			connectors.Diverged, "4"},
+		"replaced and expired within a millisecond": {[]func(*testing.T, Table){replace, foreignCommit, foreignCommit,
+			expireAll, equalizeTimes}, connectors.Diverged, "4"},
 		"replaced":             {[]func(*testing.T, Table){replace}, connectors.Diverged, "4"},
 		"replaced and written": {[]func(*testing.T, Table){replace, foreignCommit}, connectors.Diverged, "4"},
 		"dropped":              {[]func(*testing.T, Table){drop}, connectors.Replaced, "4"},
@@ -303,5 +307,18 @@ func TestSinkOfAChangingTable(t *testing.T) {
 				}
 			})
 		})
+	}
+}
+
+// equalizeTimes gives all versions and snapshots of a table in a folder the same timestamp.
+func equalizeTimes(t *testing.T, at Table) {
+	times := regexp.MustCompile(`("(?:timestamp|last-updated)-ms": ?)\d+`)
+	now := fmt.Sprint("${1}", time.Now().UnixMilli())
+	versions, err := filepath.Glob(at.URL + "/metadata/v*.json")
+	must(t, err)
+	for _, name := range versions {
+		text, err := os.ReadFile(name)
+		must(t, err)
+		must(t, os.WriteFile(name, times.ReplaceAll(text, []byte(now)), 0o600))
 	}
 }
