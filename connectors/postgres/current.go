@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -104,11 +105,14 @@ func (t *capture) checkDescribed(ctx context.Context, db *pgx.Conn, c *catalog) 
 type statementSnapshot struct {
 	db   *pgx.Conn
 	name string
+	held *heldSnapshot
 }
 
 // Close implements io.Closer.
 func (s *statementSnapshot) Close() error {
-	endTransaction(context.Background(), s.db)
+	if s.held.resume() == nil {
+		endTransaction(context.Background(), s.db)
+	}
 	release(s.db)
 	return nil
 }
@@ -145,12 +149,19 @@ func (f *feed) beginStatement(ctx context.Context, db *pgx.Conn, statement conne
 			closeNow(holder)
 			return nil, fmt.Errorf("take a snapshot of %s: %w", f.db, err)
 		}
-		return &statementSnapshot{holder, name[0]}, nil
+		held, _ := holdSnapshot(context.WithoutCancel(ctx), holder)
+		return &statementSnapshot{holder, name[0], held}, nil
 	})
 	if err != nil {
 		return err
 	}
-	if err := importSnapshot(ctx, db, shared.(*statementSnapshot).name); err != nil {
+	snapshot := shared.(*statementSnapshot)
+	if err := importSnapshot(ctx, db, snapshot.name); err != nil {
+		select {
+		case <-snapshot.held.session.stopped:
+			err = cmp.Or(snapshot.held.resume(), err)
+		default:
+		}
 		return fmt.Errorf("continue in the statement's snapshot of %s: %w", f.db, err)
 	}
 	return nil

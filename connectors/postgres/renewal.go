@@ -75,15 +75,19 @@ func (f *feed) isRenewed(ctx context.Context, turn *copyTurn) bool {
 
 func (f *feed) startRenewal(ctx context.Context) {
 	r := &renewal{pendingSnapshot: f.newPendingSnapshot(), tables: f.dueTables()}
-	ctx, r.cancel = context.WithCancel(ctx)
+	attempt, cancel := context.WithCancel(ctx)
+	r.cancel = cancel
 	f.renewal = r
 	go func() {
 		defer close(r.done)
-		if r.db, r.err = f.connect(ctx); r.err != nil {
+		if r.db, r.err = f.connect(attempt); r.err != nil {
 			return
 		}
-		if r.through, r.err = f.serverTime(ctx, r.db); r.err == nil {
-			r.at, r.err = f.beginSnapshot(ctx, r.db, true)
+		if r.through, r.err = f.serverTime(attempt, r.db); r.err != nil {
+			return
+		}
+		if r.at, r.err = f.beginSnapshot(attempt, r.db, true); r.err == nil {
+			r.held, _ = holdSnapshot(ctx, r.db)
 		}
 	}()
 }
@@ -132,6 +136,7 @@ func (f *feed) dropRenewal() {
 	f.renewal = nil
 	r.cancel()
 	<-r.done
+	_ = r.held.resume() // The snapshot is not needed.
 	if r.db != nil {
 		closeNow(r.db)
 	}

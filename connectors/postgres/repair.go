@@ -120,7 +120,8 @@ func (f *feed) deleteMissing(ctx context.Context, db *pgx.Conn, t *capture) erro
 		return errBadRepair
 	}
 	if t.at.Repair.hasBounds() {
-		if err := f.deleteByBounds(ctx, t); err != nil || len(t.at.Repair.Keys) == 0 {
+		err := whileHolding(ctx, db, func() error { return f.deleteByBounds(ctx, t) })
+		if err != nil || len(t.at.Repair.Keys) == 0 {
 			return err
 		}
 	}
@@ -128,6 +129,11 @@ func (f *feed) deleteMissing(ctx context.Context, db *pgx.Conn, t *capture) erro
 	if err != nil {
 		return err
 	}
+	return whileHolding(ctx, db, func() error { return f.deleteOthers(ctx, t, existing) })
+}
+
+// deleteOthers delivers a delete for each key of a repair that does not exist.
+func (f *feed) deleteOthers(ctx context.Context, t *capture, existing map[string]bool) error {
 	deletes := t.fork()
 	for _, key := range t.repairedKeys() {
 		if existing[strings.Join(key, "\x00")] {

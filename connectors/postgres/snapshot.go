@@ -115,10 +115,11 @@ func (f *feed) beginAtSnapshot(ctx context.Context, db *pgx.Conn, slot slotState
 type pendingSnapshot struct {
 	probe endprobe.ID // which it answers, because it follows all earlier commits
 
-	done    chan struct{} // closed once the next three fields are set
+	done    chan struct{} // closed once the next four fields are set
 	through int64         // the server's time before it began; see serverTime
 	at      lsn
 	err     error
+	held    *heldSnapshot // until the log has reached it; nil after an error
 
 	isReady bool // the feed has seen done
 	cleared lsn  // the stream may advance up to here
@@ -142,6 +143,13 @@ func (p *pendingSnapshot) await(d time.Duration) {
 // followToSnapshot opens a snapshot on db, unless p has one from a renewal. It delivers the log up to its
 // LSN, so that earlier rows and newly copied rows belong to the same state of the database.
 func (f *feed) followToSnapshot(ctx context.Context, db *pgx.Conn, p *pendingSnapshot, turn *copyTurn) (err error) {
+	defer func() {
+		if lost := p.held.resume(); err == nil && errors.Is(lost, errBlocking) {
+			err = errRestart
+		} else if err == nil {
+			err = lost
+		}
+	}()
 	if p.at == 0 {
 		if p.through, err = f.serverTime(ctx, f.queries); err != nil {
 			return err
@@ -149,7 +157,9 @@ func (f *feed) followToSnapshot(ctx context.Context, db *pgx.Conn, p *pendingSna
 		attempt, cancel := context.WithCancel(ctx)
 		go func() {
 			defer close(p.done)
-			p.at, p.err = f.awaitSnapshot(attempt, db, true, true)
+			if p.at, p.err = f.awaitSnapshot(attempt, db, true, true); p.err == nil {
+				p.held, _ = holdSnapshot(ctx, db)
+			}
 		}()
 		defer func() {
 			cancel()

@@ -26,7 +26,7 @@ const (
 	endIfFrozen = "set local idle_in_transaction_session_timeout = '5s'"
 )
 
-var errBlocking = sabot.WithKind(sabot.Retry, fmt.Errorf("%w, which needs a lock on the table", connectors.ErrGaveWay))
+var errBlocking = sabot.WithKind(sabot.Retry, fmt.Errorf("%w, which needs a lock or is building an index", connectors.ErrGaveWay))
 
 // tableRead is a table that a source is about to read.
 type tableRead struct {
@@ -232,6 +232,52 @@ func (t tableRead) query(ctx context.Context, d database, observer *pgx.Conn, bu
 			return err
 		}
 	}
+}
+
+// heldSnapshot is a transaction that only keeps a snapshot for later reads. It locks no table, but CREATE INDEX
+// CONCURRENTLY waits for all older snapshots of its database. So it must give way too, and is its own observer.
+type heldSnapshot struct {
+	session *readSession
+	ended   chan struct{}
+	err     error // why it has given up the snapshot; valid once ended is closed
+}
+
+var errResumed = errors.New("the owner has taken the connection back")
+
+// holdSnapshot watches the transaction of db, and ends it if it blocks another session or ctx ends. The returned
+// context ends with it. Until it has called resume, the caller may use db only through session.observe.
+func holdSnapshot(ctx context.Context, db *pgx.Conn) (*heldSnapshot, context.Context) {
+	h := &heldSnapshot{ended: make(chan struct{})}
+	h.session, ctx = startReading(ctx, db)
+	go func() {
+		defer close(h.ended)
+		<-h.session.stopped
+		if cause := context.Cause(ctx); cause != errResumed {
+			h.err = h.session.observe(func(ctx context.Context, _ beginner) error {
+				endTransaction(ctx, db)
+				return cause
+			})
+		}
+	}()
+	return h, ctx
+}
+
+// resume ends the watch. It returns an error, such as errBlocking, if the snapshot is gone. It may be called
+// again, and h may be nil.
+func (h *heldSnapshot) resume() error {
+	if h == nil {
+		return nil
+	}
+	h.session.cancel(errResumed)
+	<-h.ended
+	return h.err
+}
+
+// whileHolding calls wait, which does not use db, and watches the snapshot of db meanwhile.
+func whileHolding(ctx context.Context, db *pgx.Conn, wait func() error) error {
+	h, _ := holdSnapshot(ctx, db)
+	err := wait()
+	return cmp.Or(err, h.resume())
 }
 
 // endTransaction rolls back the transaction of a connection that has only read, or closes the connection.

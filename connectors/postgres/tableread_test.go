@@ -139,3 +139,70 @@ func TestCopyGivesWayToAutovacuum(t *testing.T) {
 		t.Errorf("a user who may only select reads %d rows, with the error %v", len(got), err)
 	}
 }
+
+// CREATE INDEX CONCURRENTLY waits for every older snapshot of its database.
+func TestHeldSnapshotsGiveWayToAnIndex(t *testing.T) {
+	t.Parallel()
+	const buildIndex = "create index concurrently on other (id)"
+	t.Run("statement", func(t *testing.T) {
+		db := server.Get(t).Database(t)
+		db.Exec("create table t as select 1 n; create table other (id int)")
+		var statement connectors.SharedClients
+		defer statement.Close()
+		s, req := Source{URL: db.URL, Table: "t"}, connectors.OpenRequest{Statement: statement.Of("")}
+		if _, err := readCurrent(t.Context(), s, req, nil); err != nil {
+			t.Fatal(err)
+		}
+		db.Exec("set statement_timeout = '1min'", buildIndex)
+		if _, err := readCurrent(t.Context(), s, req, nil); !errors.Is(err, connectors.ErrGaveWay) {
+			t.Errorf("the next read has the error %v, want ErrGaveWay", err)
+		}
+	})
+	t.Run("copy that waits for the log", func(t *testing.T) {
+		m := newMirrorRig(t, server.Get(t), users)
+		m.expect()
+		m.stop()
+		// The feed takes the snapshot for the new table, and then stalls in the backlog.
+		m.Exec("insert into other select generate_series(2, 2000)", "create table late (id int primary key)")
+		m.start()
+		if _, err := m.step(); err != nil {
+			t.Fatal(err)
+		}
+		tier.Wait(t, "the snapshot", func() bool {
+			return m.Int(`select count(*) from pg_stat_activity where datname = current_database()
+				and application_name = 'sabot' and state = 'idle in transaction' and backend_xmin is not null`) > 0
+		})
+		m.Exec("set statement_timeout = '1min'", buildIndex)
+		m.expect()
+	})
+	t.Run("verification that waits for the job", func(t *testing.T) {
+		db := server.Get(t).Database(t)
+		t.Cleanup(db.DropSlots)
+		db.Exec("create table t (id int); create table other (id int)",
+			"select pg_create_logical_replication_slot('of_"+db.Name+"', 'pgoutput')")
+		s := Source{URL: db.URL, Table: "t", Slot: "of_" + db.Name}
+		q, err := s.OpenQuerier(t.Context(), connectors.Env{}, []rowhash.QueriedTable{{Source: s}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer q.Close()
+		waits, failure := make(chan struct{}), make(chan error, 1)
+		go func() {
+			_, err := q.Align(t.Context(), func(ctx context.Context) (rowhash.Checkpoint, error) {
+				close(waits)
+				<-ctx.Done()
+				return rowhash.Checkpoint{}, ctx.Err()
+			})
+			failure <- err
+		}()
+		select {
+		case <-waits:
+		case err := <-failure:
+			t.Fatal(err)
+		}
+		db.Exec("set statement_timeout = '1min'", buildIndex)
+		if err := <-failure; !errors.Is(err, connectors.ErrGaveWay) {
+			t.Errorf("the error is %v, want ErrGaveWay", err)
+		}
+	})
+}

@@ -36,7 +36,8 @@ type viewQuerier struct {
 	catalogs []*catalog
 	columns  [][]string // that the query may see, by table
 	oids     []int64
-	snapshot string // the name of the one that Align has found
+	snapshot string        // the name of the one that Align has found
+	held     *heldSnapshot // the transaction of db, from Align to Run
 }
 
 // OpenQuerier implements rowhash.QuerySource.
@@ -86,6 +87,7 @@ func (q *viewQuerier) open(ctx context.Context, tables []rowhash.QueriedTable) (
 
 // Close implements rowhash.Querier. The server rolls back, and drops the temporary slot.
 func (q *viewQuerier) Close() {
+	_ = q.held.resume() // The snapshot is not needed.
 	for _, db := range []*pgx.Conn{q.reader, q.db} {
 		if db != nil {
 			closeNow(db)
@@ -140,6 +142,17 @@ func (q *viewQuerier) Align(ctx context.Context, catchUp func(context.Context) (
 	if _, err := q.reader.Exec(ctx, "select pg_copy_logical_replication_slot($1, $2, true)", q.slot, copied); err != nil {
 		return false, fmt.Errorf("make a temporary copy of replication slot %s: %w", q.slot, err)
 	}
+	_ = q.held.resume() // The snapshots of an earlier attempt are not needed.
+	begin := "begin read only"
+	if q.db.PgConn().TxStatus() != 'I' {
+		begin = "rollback; " + begin
+	}
+	if _, err := q.db.Exec(ctx, begin); err != nil {
+		return false, err
+	}
+	q.held, ctx = holdSnapshot(ctx, q.db)
+	q.held.session.watch(q.reader.PgConn().PID())
+	defer func() { err = explainGivingWay(ctx, err) }()
 	snapshots, checkpoint, err := q.exportDuring(ctx, catchUp)
 	if err != nil {
 		return false, err
@@ -172,25 +185,20 @@ func (q *viewQuerier) exportDuring(ctx context.Context, catchUp func(context.Con
 	var last string
 	export := func() error {
 		var s exportedSnapshot
-		err := q.db.QueryRow(ctx, `select pg_export_snapshot(), s::text, pg_snapshot_xmax(s)::xid,
+		err := q.held.session.observe(func(ctx context.Context, db beginner) error {
+			return db.QueryRow(ctx, `select pg_export_snapshot(), s::text, pg_snapshot_xmax(s)::xid,
 			array(select pg_snapshot_xip(s)::xid),
 			pg_is_in_recovery()::int * (pg_snapshot_xmax(s)::text::int8 - pg_snapshot_xmin(s)::text::int8)
 			from pg_current_snapshot() s where s::text <> $1`,
-			last).Scan(&s.name, &last, &s.xmax, &s.running, &s.unknown)
+				last).Scan(&s.name, &last, &s.xmax, &s.running, &s.unknown)
+		})
 		if errors.Is(err, pgx.ErrNoRows) {
 			return wall.Sleep(ctx, snapshotPause)
 		}
 		all = append(all, s)
-		return err
+		return cmp.Or(err, ctx.Err())
 	}
-	begin := "begin read only"
-	if q.db.PgConn().TxStatus() != 'I' {
-		begin = "rollback; " + begin
-	}
-	if _, err = q.db.Exec(ctx, begin); err == nil {
-		err = export()
-	}
-	if err != nil {
+	if err := export(); err != nil {
 		return nil, checkpoint, fmt.Errorf("export a snapshot: %w", err)
 	}
 	done := make(chan error, 1)
@@ -269,6 +277,9 @@ func snapshotAt(at lsn, isFresh bool, snapshots []exportedSnapshot, commits []lo
 
 // Run implements rowhash.Querier.
 func (q *viewQuerier) Run(ctx context.Context, query rowhash.Query, visit func([][]byte) error) error {
+	if err := q.held.resume(); err != nil {
+		return explainGivingWay(ctx, err)
+	}
 	settings := map[string]string{"timezone": cmp.Or(query.Zone, "UTC"), "cursor_tuple_fraction": "1"}
 	if deadline, ok := ctx.Deadline(); ok { // The query must end even if this process is killed.
 		settings["statement_timeout"] = strconv.FormatInt(max(1, deadline.Sub(wall.Now()).Milliseconds()), 10)
@@ -292,7 +303,12 @@ func (q *viewQuerier) Run(ctx context.Context, query rowhash.Query, visit func([
 	if err = q.plan(ctx, s, query); err == nil {
 		err = q.fetch(ctx, visit)
 	}
-	if err != nil && errors.Is(context.Cause(ctx), errBlocking) {
+	return explainGivingWay(ctx, err)
+}
+
+// explainGivingWay replaces an error that stems from giving way.
+func explainGivingWay(ctx context.Context, err error) error {
+	if errors.Is(err, errBlocking) || (err != nil && errors.Is(context.Cause(ctx), errBlocking)) {
 		return fmt.Errorf("%w: verify the view again after the migration", errBlocking)
 	}
 	return err
