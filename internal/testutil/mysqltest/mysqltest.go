@@ -44,6 +44,9 @@ type Shared struct {
 	ids               atomic.Int64
 	server            *Server
 	err               error
+
+	mu         sync.Mutex
+	lent, idle []*Server // all servers of Borrow, and those that no test is using
 }
 
 // Get returns the server that the tests share. It puts the test in the integration tier.
@@ -67,8 +70,34 @@ func (s *Shared) Start(t testing.TB, flags ...string) *Server {
 	return m
 }
 
-// Stop ends the shared server, and removes the data of all.
+// Borrow returns a server that no other test uses until this one ends. Later tests get it again,
+// because a start takes seconds. Unlike the other servers, it has a performance schema.
+func (s *Shared) Borrow(t testing.TB) (m *Server) {
+	t.Helper()
+	template := s.template(t)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if len(s.idle) > 0 {
+		m, s.idle = s.idle[0], s.idle[1:]
+	} else {
+		var err error
+		m, err = s.newServer(template, "--performance-schema=1", "--performance-schema-digests-size=0")
+		must(t, err)
+		s.lent = append(s.lent, m)
+	}
+	t.Cleanup(func() {
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.idle = append(s.idle, m)
+	})
+	return m
+}
+
+// Stop ends the shared servers, and removes the data of all.
 func (s *Shared) Stop() {
+	for _, m := range s.lent {
+		m.Stop()
+	}
 	if s.server != nil {
 		s.server.Stop()
 	}
