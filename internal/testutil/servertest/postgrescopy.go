@@ -78,6 +78,7 @@ func (p *Postgres) Backup(t testing.TB) *Postgres {
 	backup := p.sibling(t)
 	p.Stop()
 	must(t, copyData(p.data(), backup.data()))
+	must(t, backup.append("postgresql.conf", "port = "+freeport.Port(backup.addr)+"\n"))
 	must(t, p.Resume())
 	return backup
 }
