@@ -189,6 +189,33 @@ func (a admin) IsAhead(ctx context.Context, r connectors.Resource, positions []c
 	return isAhead, markTransient(err)
 }
 
+// IsLeftBehind implements ownership.Locator. A replica or a restored copy has the system identifier
+// of its original, and may have its slots too. Only the time of its start shows that a server is
+// the same.
+//
+// A publication retains nothing. Dropping it on the former server would also drop it on a replica
+// that the job now reads.
+func (a admin) IsLeftBehind(ctx context.Context, r connectors.Resource, positions []connectors.Position) (bool, error) {
+	if r.Kind != slotKind {
+		return false, nil
+	}
+	db, err := a.db.connect(ctx)
+	if err != nil {
+		return false, err
+	}
+	defer release(db)
+	var started string
+	if err := db.QueryRow(ctx, "select "+startedAt+"::text").Scan(&started); err != nil {
+		return false, markTransient(err)
+	}
+	for _, at := range positions {
+		if p, err := decodePosition(at); err == nil && p.History.Started == started {
+			return false, nil
+		}
+	}
+	return true, nil
+}
+
 // hasBeenRead reports whether the server has decoded a transaction for a slot since it has last crashed. Servers
 // before version 14 do not count that.
 func hasBeenRead(ctx context.Context, db *pgx.Conn, slot string) (isRead bool, err error) {

@@ -144,19 +144,36 @@ func (a *applier) recordInstance(ctx context.Context, r resources) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, releaseTimeout)
 	defer cancel()
-	for _, unused := range r.Unused {
+	for _, unused := range slices.Concat(r.Unused, a.leftBehind(ctx, r.Moved)) {
 		if slices.Contains(a.d.Intent.Forget, unused.Name) || a.release(ctx, unused, r) {
 			continue
 		}
 		kept := proto.CloneOf(unused)
 		kept.Unused = true
 		instance.Resources = append(instance.Resources, kept)
-		a.env.noticeOnce("Warning: " + checkpoint.UnusedResourceWarning(kept))
+		a.env.noticeOnce("Warning: " + checkpoint.UnusedResourceWarning(instance, kept))
 	}
 	a.d.Manifest.Instance = instance
 	if !proto.Equal(instance, was) {
 		a.start.MustCommit = true
 	}
+}
+
+// leftBehind returns the resources that the former servers may have kept. Only this start can tell,
+// because the job's next positions come from the new servers. So a resource counts if there is any
+// doubt.
+func (a *applier) leftBehind(ctx context.Context, moves []ownership.Move) (left []*pb.Resource) {
+	for _, m := range moves {
+		isLeft, err := m.LeavesBehind(ctx, a.d.last.Manifest)
+		if err != nil {
+			a.env.Log.Warn("could not tell whether a new address leads to the same server",
+				"resource", checkpoint.DescribeResource(m.From), "error", err)
+		}
+		if isLeft || err != nil {
+			left = append(left, m.From)
+		}
+	}
+	return left
 }
 
 // release tries to remove an unused resource, and reports whether the job is rid of it. The job runs in

@@ -161,7 +161,7 @@ func assess(manifest *pb.Manifest, all []*pb.Incident, failure *pb.Incident, now
 	}
 	for _, resource := range manifest.Instance.GetResources() {
 		if resource.Unused {
-			r.Problems = append(r.Problems, checkpoint.UnusedResourceWarning(resource))
+			r.Problems = append(r.Problems, checkpoint.UnusedResourceWarning(manifest.Instance, resource))
 		}
 	}
 	if manifest.Instance.GetRemoving() {

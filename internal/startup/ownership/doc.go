@@ -7,7 +7,9 @@
 // from then on it is independent of how the bucket is addressed.
 //
 // The manifest lists each resource before a worker can create it, so the job never loses track of
-// one. A resource leaves the list only after it has been removed, or when the user says so.
+// one. A resource leaves the list only after it has been removed, or when the user says so. If the
+// address of its server changes, the former server may keep it, so it then stays on the list as
+// unused.
 //
 // The package changes no manifest in the bucket. Packages startup and teardown commit its results.
 package ownership

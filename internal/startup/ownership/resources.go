@@ -70,37 +70,75 @@ func (n Need) hasNameOf(r *pb.Resource) bool {
 	return n.Kind == r.Kind && n.Name == r.Name && n.System == r.System
 }
 
+func (n Need) isRecordedAs(r *pb.Resource) bool {
+	return n.hasNameOf(r) && r.Server == digest(n.Server)
+}
+
 // Changes is the difference between the recorded resources and those of the next plan.
 type Changes struct {
 	Added  []Need
+	Moved  []Move
 	Unused []*pb.Resource // without borrowed ones
 }
 
-// Compare matches the resources of the next plan with the recorded ones. A resource whose server has
-// another address is still the same, unless the job uses both addresses.
+// Move is a resource that the job has used at one address, and now needs at another. The addresses
+// may be two names of one server.
+type Move struct {
+	From *pb.Resource
+	To   Need
+}
+
+// Compare matches the resources of the next plan with the recorded ones.
 func Compare(recorded []*pb.Resource, needs []Need) (c Changes) {
 	rest := slices.Clone(recorded)
-	take := func(matches func(*pb.Resource) bool) bool {
+	take := func(matches func(*pb.Resource) bool) *pb.Resource {
 		i := slices.IndexFunc(rest, matches)
-		if i >= 0 {
-			rest = slices.Delete(rest, i, i+1)
+		if i < 0 {
+			return nil
 		}
-		return i >= 0
+		r := rest[i]
+		rest = slices.Delete(rest, i, i+1)
+		return r
 	}
-	var unmatched []Need
+	var arrived []Need // the last start did not use them at this address
 	for _, n := range needs {
-		server := digest(n.Server)
-		if !take(func(r *pb.Resource) bool { return n.hasNameOf(r) && r.Server == server }) {
-			unmatched = append(unmatched, n)
+		if r := take(n.isRecordedAs); r == nil || r.Unused {
+			arrived = append(arrived, n)
 		}
 	}
-	for _, n := range unmatched {
-		if !take(n.hasNameOf) {
+	for _, n := range arrived {
+		from := take(func(r *pb.Resource) bool { return n.hasNameOf(r) && !r.Unused })
+		switch {
+		case from != nil:
+			c.Moved = append(c.Moved, Move{From: from, To: n})
+		case slices.ContainsFunc(recorded, func(r *pb.Resource) bool { return n.hasNameOf(r) && r.Unused }):
+			// An edit has restored a source whose resource the job could not remove, so it is still
+			// the job's.
+		default:
 			c.Added = append(c.Added, n)
 		}
 	}
 	c.Unused = slices.DeleteFunc(rest, (*pb.Resource).GetBorrowed)
 	return c
+}
+
+// Locator is a connectors.ResourceAdmin for resources that burden a server until they are removed
+// there.
+type Locator interface {
+	// IsLeftBehind is asked at the new address of a resource. It reports whether another server may
+	// still have the resource with which the job has reached its positions. These are as for
+	// Advancer.
+	IsLeftBehind(context.Context, connectors.Resource, []connectors.Position) (bool, error)
+}
+
+// LeavesBehind reports whether the former server may keep the resource. The manifest is the last
+// one from before the move.
+func (m Move) LeavesBehind(ctx context.Context, last *pb.Manifest) (bool, error) {
+	locator, ok := m.To.Admin.(Locator)
+	if !ok || m.From.Borrowed {
+		return false, nil
+	}
+	return locator.IsLeftBehind(ctx, Recorded(m.From), positionsOf(last))
 }
 
 // MayBeInUse reports whether a plan needs a resource of the same name as an unused one. Their servers
@@ -129,13 +167,16 @@ func WasClaimed(ctx context.Context, admin connectors.ResourceAdmin, r *pb.Resou
 	if !ok || strings.Contains(r.Name, m.GetInstance().GetId()) {
 		return false, nil
 	}
-	var positions []connectors.Position
+	return advancer.IsAhead(ctx, Recorded(r), positionsOf(m))
+}
+
+func positionsOf(m *pb.Manifest) (positions []connectors.Position) {
 	for _, source := range m.GetSources() {
 		for _, split := range source.Splits {
 			positions = append(positions, connectors.Position(split.Position))
 		}
 	}
-	return advancer.IsAhead(ctx, Recorded(r), positions)
+	return positions
 }
 
 // AdminOf returns a way to reach a recorded resource, or nil. It prefers the credentials of a source that

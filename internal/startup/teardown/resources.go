@@ -36,6 +36,12 @@ func (s *survey) addRecorded(ctx context.Context, needs []ownership.Need) error 
 			continue
 		}
 		name := checkpoint.DescribeResource(r)
+		// Asking for --forget would also keep the resource at the current address, which has the
+		// same name.
+		if checkpoint.IsAtFormerAddress(s.manifest.Instance, r) && !s.canReach(ctx, r, admin) {
+			s.found.keep(r, ", if the job's former server still has it")
+			continue
+		}
 		if admin == nil {
 			errs = append(errs, invalid("cannot reach %s: name the job file that was last started, with the variables "+
 				"that it needs%s", name, manualAdvice(r)))
@@ -58,6 +64,18 @@ func (s *survey) addRecorded(ctx context.Context, needs []ownership.Need) error 
 		}
 	}
 	return errors.Join(errs...)
+}
+
+// canReach reports whether the server of a resource answers. The admin may be nil.
+func (s *survey) canReach(ctx context.Context, r *pb.Resource, admin connectors.ResourceAdmin) bool {
+	if admin == nil {
+		return false
+	}
+	err := s.ask(r, func() error {
+		_, err := admin.IsTaken(ctx, ownership.Recorded(r))
+		return err
+	})
+	return err == nil
 }
 
 // mayExist returns false if a resource is known to be missing. The admin may be nil.
