@@ -35,7 +35,7 @@ type copyTurn struct {
 }
 
 // hasFreeSlot reports whether a copy can count on another snapshot. Temporary slots count as free, because
-// that of the current snapshot may not be gone yet.
+// the slot of the current snapshot may not be gone yet.
 func (f *feed) hasFreeSlot(ctx context.Context) (has bool, err error) {
 	err = f.queries.QueryRow(ctx, `select count(*) < current_setting('max_replication_slots')::int
 		from pg_replication_slots where not temporary`).Scan(&has)

@@ -33,7 +33,7 @@ type database struct {
 	trust             []string      // the roles whose code may run with the user's privileges
 	group             *backendGroup // that new connections join; may be nil
 	lockTimeout       time.Duration // of a sink; 0: as in commonSettings
-	isExclusive       bool          // connections are new ones, and never return to the pool
+	isExclusive       bool          // each connection is new, and does not return to the pool
 	keepsZone         bool          // connect opens a new connection, with the database's default time zone
 }
 

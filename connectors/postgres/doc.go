@@ -31,6 +31,12 @@
 // copy replaces; see postpone.go. Between turns, the stream is paused if possible, because the
 // server would decode its retained log again for a new one; see logconn.go.
 //
+// Any other copy renews its snapshot in the background; see renewal.go. A table without a key needs a
+// single snapshot, so its changes wait while the log advances; see spool.go.
+//
+// Every query of a table gives way to DDL; see tableread.go. That includes one-off queries
+// (current.go) and verifications (checksums.go, viewquery.go). Connections come from pool.go.
+//
 // The slot follows the committed position, without ever making the job a synchronous standby; see
 // confirm.go.
 //

@@ -19,11 +19,11 @@ import (
 
 // A new backend must load the catalog, which costs the server more than most of our queries. So the
 // connections of a process come from one pool for each database and kind of connection. Only these
-// are opened separately: those for replication, and those that find out why another one has failed.
+// are opened separately: replication connections, and the connections that diagnose a failure.
 const (
 	// maxIdleTime covers the calls of one start, and leaves an idle job without pooled connections.
 	maxIdleTime = 2 * time.Second
-	// maxReuseTime limits the age of what a connection has looked up when it was opened: the server's
+	// maxReuseTime limits the age of the facts from the setup of a connection: the server's
 	// address, the search path, and the role's settings.
 	maxReuseTime = 10 * time.Second
 	// poolTimeout bounds the check of an idle connection, and the wait for the connections of a closed pool.

@@ -127,7 +127,7 @@ func (s *readSession) admit(ctx context.Context, tables []tableRead, plan func([
 	for pause := maxBlocking; ; pause *= 2 { // The server logs each failure.
 		err := s.observe(func(ctx context.Context, observer beginner) error {
 			return admitAll(ctx, observer, tables, func(admitted []admission) error {
-				s.observing.Unlock() // The plan may take locks, so the watch must go on.
+				s.observing.Unlock() // The plan may take locks, so the watch must continue.
 				defer s.observing.Lock()
 				return plan(admitted)
 			})

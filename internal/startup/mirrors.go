@@ -192,7 +192,7 @@ func (p *mirrorPlanner) plan(ctx context.Context, m *mirror.Mirror) ([]mirror.Ta
 	return tables, nil
 }
 
-// list returns the tables of a mirror. It omits those of strangers, unless the committed plan has them.
+// list returns the tables of a mirror. It omits the tables of strangers, unless the committed plan has them.
 func (p *mirrorPlanner) list(ctx context.Context, m *mirror.Mirror) ([]connectors.ListedTable, error) {
 	req, was := p.request(m), p.was.MirrorOf(m.Name)
 	all, err := m.From.Tables(ctx, req)
