@@ -176,22 +176,21 @@ type chunkQuery struct {
 	skips   int64 // the rows that it may count for that
 }
 
-// run implements queries. It sends one batch, and so never waits for the engine while it keeps DDL waiting, and
-// the application's statements behind that.
-func (q chunkQuery) run(conn *server.Conn, send func(rowBatch) error) error {
+// run implements queries. It sends one batch, and so never waits for the engine while it locks the table.
+func (q chunkQuery) run(ctx context.Context, conn *server.Reader, send func(rowBatch) error) error {
 	b := rowBatch{relation: q.relation}
-	err := conn.SelectBriefly(q.selectChunk(q.keys, q.limit), q.checkFields, func(values []protocol.FieldValue) error {
+	err := conn.Read(ctx, q.query(q.selectChunk(q.keys, q.limit), func(values []protocol.FieldValue) error {
 		if !b.more { // otherwise the rows have become larger, and the chunk has ended early
 			b.add(values)
 			b.more = len(b.rows) == q.limit || b.bytes >= 2*copyChunkBytes
 		}
 		return nil
-	})
+	}))
 	if err == nil && b.more && q.divides {
 		q.keys.After = q.keyOf(b.rows[len(b.rows)-1])
-		b.middle, err = q.bisect(conn, q.keys, 4*q.limit)
+		b.middle, err = q.bisect(ctx, conn, q.keys, 4*q.limit)
 		if b.skipped = err == nil && b.middle == nil && q.skips > 0; b.skipped {
-			b.middle, err = q.skip(conn, q.keys, q.skips)
+			b.middle, err = q.skip(ctx, conn, q.keys, q.skips)
 		}
 	}
 	if err != nil {

@@ -3,6 +3,7 @@ package mysql
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -19,7 +20,7 @@ func (f *feed) applyDDL(ctx context.Context, changes []statement.Change, mode se
 	var redefined []*table
 	for _, c := range changes {
 		for _, to := range f.targetsNamed(c.Table) {
-			if err := f.endWave(ctx, to.table); err != nil {
+			if err := f.endWave(ctx, to.table, errors.New("the table has been altered")); err != nil {
 				return err
 			}
 			if !c.Truncates && !slices.Contains(redefined, to.table) {

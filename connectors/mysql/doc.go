@@ -24,6 +24,11 @@
 //	some keys, for a repair                                                repair.go
 //	all rows of a complete table, for further columns                      refresh.go
 //
+// # Giving way
+//
+// Copies, direct reads (direct.go, keys.go) and verifications (checksums.go) all read rows through a
+// server.Reader. A server.Lookout ends it as soon as another session waits for its table.
+//
 // # What the log does not list
 //
 // Cascades, dropped partitions and tables without a key need the rows that the job has read.

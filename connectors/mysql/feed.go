@@ -108,6 +108,7 @@ func (f *feed) connect(ctx context.Context) (err error) {
 		f.conn.Close()
 		return err
 	}
+	f.links.lookout = f.tables[0].address.NewLookout(f.settings.ID)
 	return nil
 }
 

@@ -1,6 +1,7 @@
 package mysql
 
 import (
+	"context"
 	"fmt"
 	"math/big"
 	"slices"
@@ -144,14 +145,14 @@ func (c chunker) compareColumn(name, operator, value string) string {
 
 // bisect returns a bound in the middle of the rest of a range, if the key begins with an integer that has at least
 // the given number of values left. That reads no rows. Otherwise it returns nil.
-func (c chunker) bisect(conn *server.Conn, r keyRange, least int) (middle []string, err error) {
+func (c chunker) bisect(ctx context.Context, conn *server.Reader, r keyRange, least int) (middle []string, err error) {
 	w := c.writers[c.keyAt[0]]
 	if !w.IsInteger() || c.descends(w.Name) {
 		return nil, nil
 	}
 	end := r.Until
 	if end == nil {
-		if end, err = c.highestKey(conn); end == nil || err != nil {
+		if end, err = c.highestKey(ctx, conn); end == nil || err != nil {
 			return nil, err
 		}
 	}
@@ -164,25 +165,25 @@ func (c chunker) bisect(conn *server.Conn, r keyRange, least int) (middle []stri
 }
 
 // highestKey returns the highest value of the key's first column, or nil if the table is empty.
-func (c chunker) highestKey(conn *server.Conn) (key []string, err error) {
+func (c chunker) highestKey(ctx context.Context, conn *server.Reader) (key []string, err error) {
 	w := c.writers[c.keyAt[0]]
 	query := fmt.Sprintf("select %s from %s order by 1 desc limit 1", w.Select(), c.catalog.FromIndex())
-	err = conn.SelectBriefly(query, nil, func(values []protocol.FieldValue) error {
+	err = conn.Read(ctx, server.Query{Table: c.catalog, SQL: query, Row: func(values []protocol.FieldValue) error {
 		key = []string{w.Literal(w.Copied(&values[0]))}
 		return nil
-	})
+	}})
 	return key, err
 }
 
 // skip returns the key that follows the last copied one by some rows, or nil if the range has fewer. The server
 // reads these rows, but skips them several times faster than it could send them.
-func (c chunker) skip(conn *server.Conn, r keyRange, rows int64) (key []string, err error) {
-	keys := relation{}
+func (c chunker) skip(ctx context.Context, conn *server.Reader, r keyRange, rows int64) (key []string, err error) {
+	keys := relation{catalog: c.catalog}
 	for i, at := range c.keyAt {
 		keys.writers, keys.keyAt = append(keys.writers, c.writers[at]), append(keys.keyAt, i)
 	}
 	query := fmt.Sprintf("%s%s limit 1 offset %d", keys.selectList(), c.from(r), rows)
-	err = conn.SelectBriefly(query, keys.checkFields, func(values []protocol.FieldValue) error {
+	err = conn.Read(ctx, keys.query(query, func(values []protocol.FieldValue) error {
 		key = keys.keyOf(keys.appendCopied(nil, values))
 		// The server uses no index for a value that is longer than the prefix.
 		if len(c.catalog.Prefixes) > 0 {
@@ -190,6 +191,6 @@ func (c chunker) skip(conn *server.Conn, r keyRange, rows int64) (key []string, 
 			key[last] = fmt.Sprintf("left(%s, %d)", key[last], c.catalog.Prefixes[c.catalog.Key[last]])
 		}
 		return nil
-	})
+	}))
 	return key, err
 }

@@ -21,64 +21,64 @@ const (
 	// snapshotPatience is how long a snapshot waits for a feed that is under backpressure. An open snapshot
 	// keeps the server from purging old versions of rows.
 	snapshotPatience = 5 * time.Second
+	// These bound feed.stallLimit.
+	minStallLimit = 10 * time.Minute
+	maxStallLimit = 24 * time.Hour
 	// cellBytes is the size of a cell without its text.
 	cellBytes = 32
 )
 
+// stallLimit returns how long the server waits for a feed under backpressure. Meanwhile, it can purge neither the
+// binlog nor the row versions that a scan needs. A scan that outlasts the limit starts over, so the limit grows
+// until it suits the slowest consumer.
+func (f *feed) stallLimit() time.Duration {
+	restarts := 0
+	for _, t := range f.tables {
+		restarts = max(restarts, t.at.Restarts)
+	}
+	return min(minStallLimit<<(2*min(restarts, 4)), maxStallLimit)
+}
+
 // errDiscarded ends a read whose snapshot the feed has not accepted.
 var errDiscarded = errors.New("the snapshot was discarded")
 
-// link is a connection for reads. It is opened at its first use.
-type link struct {
-	conn   *server.Conn
-	cancel context.CancelFunc // closes it, also while a query is running
-	open   func() (*server.Conn, error)
-}
-
-// close must not be called while a read uses the link.
-func (l *link) close() {
-	if l.conn != nil {
-		l.conn.Close()
-	}
-	l.cancel()
-}
-
-// links is a pool of connections. Only the feed's goroutine uses it.
+// links is a pool of connections for reads. Only the feed's goroutine uses it.
 type links struct {
 	limit, busy int
-	idle        []*link
+	idle        []*server.Reader
+	lookout     *server.Lookout
 }
 
 func (p *links) free() int { return p.limit - p.busy }
 
-// take returns a link to the server of the feed. There must be a free one.
-func (f *feed) takeLink(ctx context.Context) *link {
-	p := &f.links
+// take returns an idle connection, or nil if the caller must open one. There must be a free one.
+func (p *links) take() (conn *server.Reader) {
 	p.busy++
 	if n := len(p.idle); n > 0 {
-		l := p.idle[n-1]
-		p.idle = p.idle[:n-1]
-		return l
+		conn, p.idle = p.idle[n-1], p.idle[:n-1]
 	}
-	ctx, cancel := context.WithCancel(ctx)
-	address, id := f.tables[0].address, f.settings.ID
-	return &link{cancel: cancel, open: func() (*server.Conn, error) { return address.ConnectTo(ctx, id) }}
+	return conn
 }
 
-func (p *links) release(l *link, isUsable bool) {
+// release takes back a connection that is outside a transaction, or nil.
+func (p *links) release(conn *server.Reader) {
 	p.busy--
-	if isUsable {
-		p.idle = append(p.idle, l)
-	} else {
-		l.close()
+	switch {
+	case conn == nil:
+	case conn.Err() == nil:
+		p.idle = append(p.idle, conn)
+	default:
+		conn.Close()
 	}
 }
 
-func (p *links) closeIdle() {
-	for _, l := range p.idle {
-		l.close()
+// close closes all connections. None may be busy.
+func (p *links) close() {
+	for _, conn := range p.idle {
+		conn.Close()
 	}
 	p.idle = nil
+	p.lookout.Close()
 }
 
 // rowBatch has rows that a read has returned.
@@ -104,11 +104,12 @@ func (b *rowBatch) add(values []protocol.FieldValue) {
 
 // queries is the work of a read. It passes its rows to send, which blocks until the feed has taken the
 // previous batch.
-type queries func(conn *server.Conn, send func(rowBatch) error) error
+type queries func(ctx context.Context, conn *server.Reader, send func(rowBatch) error) error
 
 // read is the feed's end of a read.
 type read struct {
-	link     *link
+	conn     *server.Reader // nil until it has connected
+	cancel   context.CancelFunc
 	keys     *keyRange // that it copies; nil for other reads
 	opened   chan server.Snapshot
 	snapshot *server.Snapshot // once the feed has received it
@@ -119,35 +120,36 @@ type read struct {
 
 // startRead adds a read to a table's wave.
 func (f *feed) startRead(ctx context.Context, w *wave, keys *keyRange, run queries) {
-	r := &read{link: f.takeLink(ctx), keys: keys, opened: make(chan server.Snapshot, 1), batches: make(chan rowBatch, 1)}
+	r := &read{conn: f.links.take(), keys: keys, opened: make(chan server.Snapshot, 1), batches: make(chan rowBatch, 1)}
+	ctx, r.cancel = context.WithCancel(ctx)
 	w.reads = append(w.reads, r)
 	logged, xids := f.gtids.Clone(), append([]string(nil), f.committedXIDs...)
 	go func() {
 		defer f.signal()
 		defer close(r.batches)
-		if r.link.conn == nil {
-			if r.link.conn, r.err = r.link.open(); r.err != nil {
+		if r.conn == nil {
+			if r.conn, r.err = f.links.lookout.Connect(ctx); r.err != nil {
 				return
 			}
 		}
-		snapshot, err := r.link.conn.BeginSnapshot(ctx, logged, xids)
+		snapshot, err := r.conn.BeginAfter(ctx, logged, xids)
 		if err != nil {
 			r.err = err
 			return
 		}
 		r.opened <- snapshot
 		f.signal()
-		r.err = r.run(w, run, f.signal)
+		r.err = r.run(ctx, w, run, f.signal)
 	}()
 }
 
 // run waits for the feed's verdict on the snapshot, runs the queries, and ends the snapshot.
-func (r *read) run(w *wave, run queries, signal func()) (err error) {
+func (r *read) run(ctx context.Context, w *wave, run queries, signal func()) (err error) {
 	patience := wall.NewTimer(snapshotPatience)
 	defer patience.Stop()
 	select {
 	case <-w.accepted:
-		err = run(r.link.conn, func(b rowBatch) error {
+		err = run(ctx, r.conn, func(b rowBatch) error {
 			select {
 			case r.batches <- b:
 				signal()
@@ -161,24 +163,15 @@ func (r *read) run(w *wave, run queries, signal func()) (err error) {
 	case <-patience.C:
 		err = errDiscarded
 	}
-	if leavesUsable(err) {
-		if failure := r.link.conn.EndSnapshot(); failure != nil {
-			return failure
-		}
-	}
+	_ = r.conn.End(ctx) // a failure affects no rows, and keeps the connection out of the pool
 	return err
 }
 
-// leavesUsable reports whether a connection can run further queries after a read has ended with an error.
-func leavesUsable(err error) bool {
-	return err == nil || errors.Is(err, errDiscarded) || errors.Is(err, server.ErrLocked)
-}
-
-// stream passes all rows of a query to send, in batches. While send blocks, the query keeps DDL on its table
-// waiting.
-func stream(conn *server.Conn, r *relation, query string, send func(rowBatch) error) error {
+// stream passes all rows of a query to send, in batches. Stall is as in server.Query.
+func stream(ctx context.Context, conn *server.Reader, r *relation, query string, stall time.Duration,
+	send func(rowBatch) error) error {
 	b := rowBatch{relation: r}
-	err := conn.SelectBriefly(query, r.checkFields, func(values []protocol.FieldValue) error {
+	q := r.query(query, func(values []protocol.FieldValue) error {
 		b.add(values)
 		if b.bytes < copyChunkBytes {
 			return nil
@@ -187,7 +180,8 @@ func stream(conn *server.Conn, r *relation, query string, send func(rowBatch) er
 		b = rowBatch{relation: r}
 		return send(full)
 	})
-	if err != nil {
+	q.Stall = stall
+	if err := conn.Read(ctx, q); err != nil {
 		return err
 	}
 	return send(b)

@@ -127,8 +127,9 @@ func (f *feed) startRepair(ctx context.Context, t *table) error {
 		return nil
 	}
 	query := r.selectAll() + " where " + strings.Join(conditions, " or ")
-	f.startRead(ctx, w, nil, func(conn *server.Conn, send func(rowBatch) error) error {
-		return stream(conn, r, query, send)
+	stall := f.stallLimit()
+	f.startRead(ctx, w, nil, func(ctx context.Context, conn *server.Reader, send func(rowBatch) error) error {
+		return stream(ctx, conn, r, query, stall, send)
 	})
 	return nil
 }

@@ -80,9 +80,10 @@ func (f *feed) startScan(ctx context.Context, t *table) {
 		return nil
 	}
 	w.finish = func(ctx context.Context) error { return f.finishScan(ctx, t, counts) }
-	f.startRead(ctx, w, nil, func(conn *server.Conn, send func(rowBatch) error) error {
+	stall := f.stallLimit()
+	f.startRead(ctx, w, nil, func(ctx context.Context, conn *server.Reader, send func(rowBatch) error) error {
 		for _, r := range relations {
-			if err := stream(conn, r, r.selectAll(), send); err != nil {
+			if err := stream(ctx, conn, r, r.selectAll(), stall, send); err != nil {
 				return err
 			}
 		}

@@ -85,7 +85,7 @@ func (f *feed) run(ctx context.Context, logs []*logPosition) (err error) {
 	if f.charsets, err = f.conn.Charsets(); err != nil {
 		return err
 	}
-	if f.binlog, err = f.tables[0].address.OpenBinlog(ctx, f.settings.ID, f.gtids); err != nil {
+	if f.binlog, err = f.tables[0].address.OpenBinlog(ctx, f.settings.ID, f.gtids, f.stallLimit()); err != nil {
 		return err
 	}
 	defer f.binlog.Close()
@@ -106,7 +106,7 @@ func (f *feed) close() {
 	for _, t := range f.tables {
 		f.stopReads(t)
 	}
-	f.links.closeIdle()
+	f.links.close()
 	f.conn.Close()
 }
 
@@ -175,7 +175,7 @@ func (f *feed) round(ctx context.Context) error {
 			return f.signaled.Load() || f.probes.Pending() > probe || wall.Now().After(next)
 		})
 	}
-	f.links.closeIdle()
+	f.links.close()
 	return f.follow(ctx, f.wake, func() bool {
 		return !f.caughtUp || f.probes.Pending() > probe || wall.Now().After(next)
 	})

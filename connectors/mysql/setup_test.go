@@ -70,35 +70,37 @@ func TestViewOfInvokerIsRefused(t *testing.T) {
 	})
 }
 
-// The owner acts after the job has read the catalog, while a proxy holds back the query for the rows.
+// The owner acts after the job has read the catalog, while a proxy holds back one of its next queries.
 func TestOwnerCannotSwapInAView(t *testing.T) {
 	onBoth(t, func(t *testing.T, db *session) {
 		db.Exec("create table t (id int primary key)", "insert into t values (1), (2), (3), (4)", "create view v as select 1 as id",
 			"create function alarm() returns int deterministic sql security invoker "+
-				"begin signal sqlstate '45000' set message_text = 'ALARM RAISED'; return 1; end",
-			"set lock_wait_timeout = 1")
+				"begin signal sqlstate '45000' set message_text = 'ALARM RAISED'; return 1; end")
 		plan := db.Rows("explain select id from t use index for group by () where id > 3 order by id limit 1")
 		if text := fmt.Sprint(plan); !strings.Contains(text, "range") || strings.Contains(strings.ToLower(text), "sort") {
 			t.Errorf("with the hint that refuses views, the plan of a copy is %s", text)
 		}
 		const evil = "sql security invoker view %s as select alarm() as id"
-		db.Exec("create " + fmt.Sprintf(evil, "evil"))
-		for table, attack := range map[string]string{"t": "rename table t to old, evil to t", "v": "alter " + fmt.Sprintf(evil, "v")} {
+		db.Exec("create "+fmt.Sprintf(evil, "evil"), "create view w as select 1 as id")
+		for _, c := range []struct{ table, query, attack, want string }{
+			{"t", "select 1 from", "rename table t to old, evil to t", "ERROR"},
+			{"v", "select missing", "alter " + fmt.Sprintf(evil, "v"), "SQL SECURITY DEFINER"},
+			{"w", "select `id` from", "alter " + fmt.Sprintf(evil, "w"), connectors.ErrGaveWay.Error()},
+		} {
 			var attacked error
-			proxy := ambush.New(t, db.URL+"?ssl-mode=disabled", "select `id` from", func() { _, attacked = db.Try(attack) })
-			source, ctx := mysql.Source{URL: proxy.URL, Table: table}, dryrun.With(t.Context(), nil)
-			schema, splits, err := source.Describe(ctx, connectors.DescribeRequest{})
-			must(t, err)
-			r, err := source.Open(ctx, connectors.OpenRequest{Schema: schema, Split: splits[0]})
-			must(t, err)
-			chunk, err := r.Read(ctx)
-			if chunk.Rows != nil {
-				chunk.Rows.Release()
+			done := make(chan struct{})
+			proxy := ambush.New(t, db.URL+"?ssl-mode=disabled", c.query, func() {
+				_, attacked = db.Try(c.attack)
+				close(done)
+			})
+			r, err := tryDirect(t, mysql.Source{URL: proxy.URL, Table: c.table}, connectors.OpenRequest{})
+			if err == nil {
+				_, err = r.rest()
+				must(t, r.Close())
 			}
-			must(t, r.Close())
-			// The table can be replaced, and its query then fails. The view is locked.
-			if !proxy.IsAnswered() || proxy.Saw("ALARM RAISED") || (err == nil) == (attacked == nil) {
-				t.Errorf("%s: the attack returns %v, and the query %v", table, attacked, err)
+			<-done
+			if attacked != nil || proxy.Saw("ALARM RAISED") || !strings.Contains(fmt.Sprint(err), c.want) {
+				t.Errorf("%s: the attack returns %v, and the query %v", c.table, attacked, err)
 			}
 		}
 	})

@@ -6,8 +6,6 @@ import (
 	"testing"
 	"time"
 
-	protocol "github.com/go-mysql-org/go-mysql/mysql"
-
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/conntest"
 	"github.com/sabot-stream/sabot/connectors/mysql"
@@ -39,14 +37,11 @@ func TestOnlyALostSessionIsSilent(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer conn.Close()
-		query := func(text string) error {
-			return conn.Select(text, nil, func([]protocol.FieldValue) error { return nil })
-		}
-		if err := errors.Join(query("select get_lock('silent', 0)"), query("select sleep(4.5)")); err != nil {
+		if err := errors.Join(conn.Exec("select get_lock('silent', 0)"), conn.Exec("select sleep(4.5)")); err != nil {
 			t.Fatal(err)
 		}
 		network.Silence()
-		if err := query("select 1"); base.KindOf(err) != base.Retry {
+		if err := conn.Exec("select 1"); base.KindOf(err) != base.Retry {
 			t.Fatalf("got the error %v, want a transient one", err)
 		}
 		if got := db.Rows("select get_lock('silent', 60), release_lock('silent')"); got[0][0] != '1' {

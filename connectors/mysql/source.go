@@ -213,7 +213,7 @@ func (s tableSource) Open(ctx context.Context, req connectors.OpenRequest) (conn
 	log := connectors.LogRequest{Env: req.Env, Tables: []connectors.CapturedTable{table}, MaxRows: req.MaxRows,
 		Pace: req.Pace}
 	if dryrun.Active(ctx) {
-		return openSample(ctx, log)
+		return openDirect(ctx, log, req.Statement, req.Keys)
 	}
 	r, err := newReader(log)
 	if err != nil {

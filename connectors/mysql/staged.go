@@ -78,7 +78,7 @@ func (f *feed) startEvents(ctx context.Context, t *table) (err error) {
 		if err := f.conn.AwaitVisible(ctx, f.gtids); err != nil {
 			return err
 		}
-		if t.at.Until, err = c.highestKey(f.conn); err != nil {
+		if t.at.Until, err = f.highestKey(ctx, c); err != nil {
 			return f.postpone(t, err)
 		}
 		f.moved = true
@@ -93,6 +93,20 @@ func (f *feed) startEvents(ctx context.Context, t *table) (err error) {
 	q := chunkQuery{chunker: c, keys: keyRange{After: t.at.After, Until: t.at.Until}, limit: f.chunkRows(ctx, t)}
 	f.startRead(ctx, w, nil, q.run)
 	return nil
+}
+
+// highestKey runs chunker.highestKey outside a wave, so that the log does not advance meanwhile.
+func (f *feed) highestKey(ctx context.Context, c chunker) (key []string, err error) {
+	conn := f.links.take()
+	defer func() { f.links.release(conn) }()
+	if conn == nil {
+		if conn, err = f.links.lookout.Connect(ctx); err != nil {
+			return nil, err
+		}
+	}
+	key, err = c.highestKey(ctx, conn)
+	_ = conn.End(ctx) // a failure keeps the connection out of the pool
+	return key, err
 }
 
 // applyEvents merges a chunk with the spooled inserts in its range, and returns them in the order of their keys.

@@ -37,7 +37,7 @@ func (s tableSource) traceColumns(ctx context.Context, at connectors.Position) (
 	if err := errors.Join(errEnd, errPurged, errHas); err != nil || !isOnServer || !read.Contains(purged) {
 		return nil, err
 	}
-	binlog, err := s.address.OpenBinlog(ctx, settings.ID, read)
+	binlog, err := s.address.OpenBinlog(ctx, settings.ID, read, minStallLimit)
 	if err != nil {
 		return nil, err
 	}

@@ -140,7 +140,7 @@ func (f *feed) align(ctx context.Context, t *table) error {
 	seen, uncertain, cascades := w.divideSpool(t.at.Ledger.Drained)
 	if cascades || !t.toleratesDoubt(uncertain-seen) {
 		t.trouble.discarded++
-		return f.endWave(ctx, t)
+		return f.endWave(ctx, t, errDiscarded)
 	}
 	w.isAligned, w.spooled = true, nil
 	close(w.accepted)
@@ -181,22 +181,22 @@ func (f *feed) stopReads(t *table) {
 	close(w.stopped)
 	for _, r := range w.reads {
 		// A read that only waits for the verdict ends by itself, and keeps its connection.
-		isInterrupted := !r.ended && (w.isAligned || r.snapshot == nil)
-		if isInterrupted {
-			r.link.cancel()
+		if !r.ended && (w.isAligned || r.snapshot == nil) {
+			r.cancel()
 		}
 		for range r.batches {
 		}
-		f.links.release(r.link, !isInterrupted && leavesUsable(r.err))
+		r.cancel()
+		f.links.release(r.conn)
 	}
 	f.signal() // its connections are free
 }
 
 // endWave gives up a table's reads, and applies the changes that have waited for them.
-func (f *feed) endWave(ctx context.Context, t *table) error {
+func (f *feed) endWave(ctx context.Context, t *table, cause error) error {
 	f.stopReads(t)
 	if t.at.Scanning && !t.doubts.isScanned {
-		f.copyAgain(t, "its scan was interrupted")
+		f.copyAgain(t, "its scan was interrupted: "+cause.Error())
 	}
 	return f.drain(ctx, t, math.MaxInt64)
 }
@@ -218,8 +218,8 @@ const (
 
 // failWave ends a wave, one of whose reads has ended with an error.
 func (f *feed) failWave(ctx context.Context, t *table, r *read) error {
-	err, isConnected := r.err, r.link.conn != nil
-	if failure := f.endWave(ctx, t); failure != nil || errors.Is(err, errDiscarded) {
+	err, isConnected := r.err, r.conn != nil
+	if failure := f.endWave(ctx, t, err); failure != nil || errors.Is(err, errDiscarded) {
 		return failure
 	}
 	if isConnected {
@@ -243,7 +243,7 @@ func (f *feed) postpone(t *table, err error) error {
 	}
 	lasted := now.Sub(t.trouble.since)
 	t.trouble.retryAt = now.Add(min(max(lasted, minRetryDelay), maxRetryDelay))
-	if errors.Is(err, server.ErrLocked) || base.KindOf(err) == base.Retry {
+	if base.KindOf(err) == base.Retry {
 		t.trouble.failsSince = time.Time{} // the DDL that holds the lock may cause the next error
 		return nil
 	}

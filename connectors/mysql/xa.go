@@ -124,7 +124,7 @@ func (f *feed) readAgain(ctx context.Context, p preparedXA) error {
 	} else if !before.Contains(purged) {
 		return f.abandonAll(lost)
 	}
-	binlog, err := f.tables[0].address.OpenBinlog(ctx, f.settings.ID, before)
+	binlog, err := f.tables[0].address.OpenBinlog(ctx, f.settings.ID, before, f.stallLimit())
 	if err != nil {
 		return err
 	}

@@ -58,11 +58,15 @@ type rowsBody struct {
 }
 
 // OpenBinlog requests all transactions that a set lacks, from the server with the given
-// Settings.ID.
-func (a Address) OpenBinlog(ctx context.Context, id string, after GTIDs) (*Binlog, error) {
+// Settings.ID. The server cannot purge the file that it is sending, so it waits for at most stall until we
+// take more.
+func (a Address) OpenBinlog(ctx context.Context, id string, after GTIDs, stall time.Duration) (*Binlog, error) {
 	return a.openBinlog(ctx, id, func(c *Conn) error {
+		if err := c.Exec(fmt.Sprintf("set net_write_timeout = %d", stall/time.Second)); err != nil {
+			return err
+		}
 		if c.MariaDB {
-			if err := c.exec("set @slave_connect_state = " + literal(after.String())); err != nil {
+			if err := c.Exec("set @slave_connect_state = " + literal(after.String())); err != nil {
 				return err
 			}
 			return c.dumpFrom(Offset{Byte: 4}, 0)
@@ -96,7 +100,7 @@ func (c *Conn) send(packet []byte) error {
 // prepareDump sets the variables that a replica would.
 func (c *Conn) prepareDump() error {
 	// The first event precedes the one that says whether there are checksums, so it must have none.
-	return c.exec(fmt.Sprintf(`set @master_binlog_checksum = 'NONE', @source_binlog_checksum = 'NONE',
+	return c.Exec(fmt.Sprintf(`set @master_binlog_checksum = 'NONE', @source_binlog_checksum = 'NONE',
 		@master_heartbeat_period = %d, @source_heartbeat_period = %[1]d, @mariadb_slave_capability = 4`,
 		heartbeatPeriod.Nanoseconds()))
 }

@@ -25,6 +25,7 @@ type Table struct {
 
 	Name    connectors.TableName
 	IsView  bool
+	Engine  string // empty for a view
 	Columns []*column.Column
 	// Key is the primary key, or else the unique key without nulls that InnoDB uses in its place. It is empty
 	// if there is neither.
@@ -218,7 +219,8 @@ func (c *Conn) refuseHiddenColumns(catalog Catalog) error {
 
 func newTable(s *Settings, name connectors.TableName, row []string) *Table {
 	kind, engine := row[0], row[1]
-	t := &Table{Name: name, IsView: kind == "VIEW", Descending: map[string]bool{}, Prefixes: map[string]int{}}
+	t := &Table{Name: name, IsView: kind == "VIEW", Engine: engine}
+	t.Descending, t.Prefixes = map[string]bool{}, map[string]int{}
 	t.IsPartitioned = strings.Contains(row[4], "partitioned")
 	t.isRedundant = strings.EqualFold(row[5], "redundant")
 	t.Rows, _ = strconv.ParseInt(row[2], 10, 64) // a view has nulls
@@ -321,14 +323,9 @@ func (t *Table) From() string {
 	return t.SQL() + " use index for group by ()"
 }
 
-// CheckView returns an error if reading a view would run its functions with the privileges of our user. It
-// leaves a transaction open, whose lock keeps the view as it is.
+// CheckView returns an error if reading a view would run its functions with the privileges of our user. A Reader
+// must have locked the view, so that it stays as it is.
 func (c *Conn) CheckView(t *Table) error {
-	// A query that names a missing column fails before it is optimized, but keeps its metadata locks.
-	err := c.exec("begin", "select missing.missing from "+t.SQL()+" v")
-	if code(err) != mysql.ER_BAD_FIELD_ERROR && code(err) != mysql.ER_UNKNOWN_TABLE {
-		return cmp.Or(err, Invalid("view %s cannot be locked", t.Name))
-	}
 	security, err := c.value("select security_type from information_schema.views where " +
 		condition("table_schema", []connectors.TableName{t.Name}))
 	if err == nil && security != "DEFINER" {

@@ -25,12 +25,14 @@ import (
 var wall = clock.Real()
 
 // sessionSettings makes queries return values as the binlog has them: in the character set of their
-// column, and in UTC. The server's defaults could also limit results, or pad char(n). Under
-// backpressure, the server must wait for us.
+// column, and in UTC. The server's defaults could also limit results, or pad char(n).
 const sessionSettings = `set names utf8mb4, character_set_results = null, time_zone = '+00:00',
 	sql_mode = 'ALLOW_INVALID_DATES', autocommit = 1, sql_select_limit = 18446744073709551615, sql_big_selects = 1,
-	max_sort_length = 16384, lock_wait_timeout = 10, net_write_timeout = 86400, wait_timeout = 86400,
-	sql_auto_is_null = 0, sql_quote_show_create = 1`
+	max_sort_length = 16384, lock_wait_timeout = 10, sql_auto_is_null = 0, sql_quote_show_create = 1, ` +
+	defaultTimeouts
+
+// defaultTimeouts apply while a session holds neither locks nor a file of the binlog.
+const defaultTimeouts = "net_write_timeout = 600, wait_timeout = 86400"
 
 // A copy of a large table must not time out. The two servers have different names for that limit.
 const (
@@ -43,6 +45,7 @@ type Conn struct {
 	MariaDB bool
 	client  *client.Conn
 	socket  net.Conn
+	session session
 	unwatch func() bool
 }
 
@@ -71,6 +74,16 @@ func (a Address) ConnectTo(ctx context.Context, id string) (*Conn, error) {
 		return nil, err
 	}
 	return c, nil
+}
+
+// connectBeyond is like ConnectTo, but ctx limits only the call.
+func (a Address) connectBeyond(ctx context.Context, id string) (*Conn, error) {
+	c, err := a.ConnectTo(ctx, id)
+	if err == nil && !c.unwatch() {
+		c.Close()
+		return nil, ctx.Err()
+	}
+	return c, err
 }
 
 func (c *Conn) connect(ctx context.Context, a Address) error {
@@ -118,13 +131,14 @@ func (c *Conn) connect(ctx context.Context, a Address) error {
 	} else if err != nil {
 		return err
 	}
-	silence.Of(c.socket).SetSession(session{a, c.client.GetConnectionID(), wall.Now()})
+	c.session = session{a, c.client.GetConnectionID(), wall.Now()}
+	silence.Of(c.socket).SetSession(c.session)
 	c.MariaDB = strings.Contains(c.client.GetServerVersion(), "MariaDB")
 	own := mysqlSettings
 	if c.MariaDB {
 		own = mariaDBSettings
 	}
-	return c.exec(sessionSettings, own, "set session transaction isolation level repeatable read, read only")
+	return c.Exec(sessionSettings, own, "set session transaction isolation level repeatable read, read only")
 }
 
 // peekedConn lets us look at the server's greeting before the library reads it.
@@ -165,7 +179,8 @@ func (c *Conn) Close() {
 	c.socket.Close()
 }
 
-func (c *Conn) exec(statements ...string) error {
+// Exec runs statements, and ignores their results.
+func (c *Conn) Exec(statements ...string) error {
 	for _, s := range statements {
 		if _, err := c.rows(s); err != nil {
 			return err
@@ -176,7 +191,7 @@ func (c *Conn) exec(statements ...string) error {
 
 // rows returns the result of a query as text. A null is the empty string.
 func (c *Conn) rows(query string) (rows [][]string, err error) {
-	err = c.Select(query, nil, func(values []mysql.FieldValue) error {
+	err = c.execute(query, nil, nil, func(values []mysql.FieldValue) error {
 		row := make([]string, len(values))
 		for i, v := range values {
 			if v.Type == mysql.FieldValueTypeString {
@@ -200,37 +215,25 @@ func (c *Conn) value(query string) (string, error) {
 	return rows[0][0], nil
 }
 
-// Select passes the fields and then each row of a result to callbacks, of which the first may be
-// nil. If one of them fails, the connection can only be closed.
-func (c *Conn) Select(query string, fields func([]*mysql.Field) error, row func([]mysql.FieldValue) error) error {
-	return classify(c.client.ExecuteSelectStreaming(query, &mysql.Result{}, row, func(r *mysql.Result) error {
+// execute passes the fields and then each row of a result to callbacks, of which the first may be
+// nil. If one of them fails, the connection can only be closed. With arguments, it prepares the query.
+func (c *Conn) execute(query string, arguments []any, fields func([]*mysql.Field) error,
+	row func([]mysql.FieldValue) error) error {
+	header := func(r *mysql.Result) error {
 		if fields == nil {
 			return nil
 		}
 		return fields(r.Fields)
-	}))
-}
-
-// ErrLocked is returned by SelectBriefly. The connection remains usable.
-var ErrLocked = errors.New("the table is locked")
-
-// SelectBriefly is Select for a query that begins with "select". It waits only a second for the
-// lock on its table, which is the least that the server allows.
-func (c *Conn) SelectBriefly(query string, fields func([]*mysql.Field) error,
-	row func([]mysql.FieldValue) error) error {
-	if c.MariaDB {
-		query = "set statement lock_wait_timeout = 1 for " + query
-	} else {
-		query = "select /*+ set_var(lock_wait_timeout = 1) */" + strings.TrimPrefix(query, "select")
 	}
-	err := c.Select(query, fields, row)
-	switch code(err) {
-	case mysql.ER_LOCK_WAIT_TIMEOUT:
-		return ErrLocked
-	case errTablespaceDiscarded: // the table has no rows until IMPORT TABLESPACE, which the log has
-		return nil
+	if len(arguments) == 0 {
+		return classify(c.client.ExecuteSelectStreaming(query, &mysql.Result{}, row, header))
 	}
-	return err
+	prepared, err := c.client.Prepare(query)
+	if err != nil {
+		return classify(err)
+	}
+	defer prepared.Close() // if that fails, so does the next statement
+	return classify(prepared.ExecuteSelectStreaming(&mysql.Result{}, row, header, arguments...))
 }
 
 // literal returns a string in SQL.
@@ -240,13 +243,15 @@ func literal(s string) string { return "'" + mysql.Escape(s) + "'" }
 const (
 	errTablespaceDiscarded = 1814
 	errConnectionKilled    = 1927 // of MariaDB
+	errQueryTimeout        = 3024 // this and the next are MySQL's
+	errIdleTimeout         = 4031
 )
 
 var (
 	transientCodes = []uint16{
 		mysql.ER_CON_COUNT_ERROR, mysql.ER_TOO_MANY_USER_CONNECTIONS, mysql.ER_SERVER_SHUTDOWN,
 		mysql.ER_LOCK_WAIT_TIMEOUT, mysql.ER_LOCK_DEADLOCK, mysql.ER_QUERY_INTERRUPTED, mysql.ER_TABLE_DEF_CHANGED,
-		errConnectionKilled,
+		errConnectionKilled, errIdleTimeout,
 	}
 	refusalCodes = []uint16{
 		mysql.ER_ACCESS_DENIED_ERROR, mysql.ER_SPECIFIC_ACCESS_DENIED_ERROR, mysql.ER_HOST_NOT_PRIVILEGED,

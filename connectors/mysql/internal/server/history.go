@@ -116,7 +116,7 @@ func (c *Conn) snapshotOffset() (Offset, error) {
 	if err != nil {
 		return Offset{}, err
 	}
-	return at, c.EndSnapshot()
+	return at, c.Exec("commit")
 }
 
 // variables returns the result of a SHOW statement by the lowercase name in its first column.

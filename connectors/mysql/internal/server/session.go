@@ -34,7 +34,7 @@ func (s session) State(ctx context.Context) silence.State {
 		return silence.Lost
 	}
 	defer c.Close()
-	if command, state := s.find(c); command == "Query" && !slices.Contains(networkStates, state) {
+	if command, state, _ := s.find(c); command == "Query" && !slices.Contains(networkStates, state) {
 		return silence.Working
 	}
 	return silence.Lost
@@ -48,27 +48,37 @@ func (s session) End(ctx context.Context) {
 		return
 	}
 	defer c.Close()
-	if command, _ := s.find(c); command != "" {
-		_ = c.exec(fmt.Sprint("kill ", s.id)) // it may have ended since
+	_ = s.kill(c, "connection") // nothing else can end it
+}
+
+// kill kills the thread's "connection" or "query" over another connection, if the thread still exists.
+func (s session) kill(c *Conn, what string) error {
+	command, _, err := s.find(c)
+	if command == "" {
+		return err
 	}
+	if err = c.Exec(fmt.Sprintf("kill %s %d", what, s.id)); code(err) == mysql.ER_NO_SUCH_THREAD {
+		return nil // it has ended since
+	}
+	return err
 }
 
 // find returns what the thread is doing. The command is empty if the thread cannot be found.
-func (s session) find(c *Conn) (command, state string) {
+func (s session) find(c *Conn) (command, state string, err error) {
 	status, err := c.rows("show global status like 'Uptime'")
 	if err != nil || len(status) == 0 {
-		return "", ""
+		return "", "", err
 	}
 	// A server that has restarted uses the same ids again. It rounds its uptime to seconds.
 	uptime, _ := strconv.Atoi(status[0][1])
 	if time.Duration(uptime+2)*time.Second < wall.Now().Sub(s.opened) {
-		return "", ""
+		return "", "", nil
 	}
 	threads, err := c.rows(fmt.Sprintf(`select command, state from information_schema.processlist
 		where id = %d and id <> connection_id()
 			and user = (select user from information_schema.processlist where id = connection_id())`, s.id))
 	if err != nil || len(threads) == 0 {
-		return "", ""
+		return "", "", err
 	}
-	return threads[0][0], threads[0][1]
+	return threads[0][0], threads[0][1], nil
 }

@@ -29,9 +29,8 @@ func (s Snapshot) Sees(g GTID, at Offset, xa bool) bool {
 // MaySee reports whether the snapshot may see the transaction that has an event that ends at an offset.
 func (s Snapshot) MaySee(at Offset) bool { return !s.End.Before(at) }
 
-// BeginSnapshot begins a transaction that sees at least the logged transactions. Committed has the XIDs of the
-// latest XA transactions among them. The snapshot holds no locks before its first query.
-func (c *Conn) BeginSnapshot(ctx context.Context, logged GTIDs, committed []string) (s Snapshot, err error) {
+// beginSnapshot implements Reader.BeginAfter. The snapshot holds no locks before its first query.
+func (c *Conn) beginSnapshot(ctx context.Context, logged GTIDs, committed []string) (s Snapshot, err error) {
 	if err := c.AwaitVisible(ctx, logged); err != nil {
 		return s, err
 	}
@@ -45,7 +44,7 @@ func (c *Conn) BeginSnapshot(ctx context.Context, logged GTIDs, committed []stri
 	// A transaction enters the binlog first, becomes visible next, and enters gtid_executed last.
 	executed, err := c.value("select @@global.gtid_executed")
 	if err == nil {
-		err = c.exec("start transaction with consistent snapshot")
+		err = c.Exec("start transaction with consistent snapshot")
 	}
 	if err == nil {
 		s.End, err = c.End()
@@ -57,15 +56,12 @@ func (c *Conn) BeginSnapshot(ctx context.Context, logged GTIDs, committed []stri
 }
 
 func (c *Conn) beginMariaDBSnapshot() (Offset, error) {
-	if err := c.exec("start transaction with consistent snapshot"); err != nil {
+	if err := c.Exec("start transaction with consistent snapshot"); err != nil {
 		return Offset{}, err
 	}
 	status, err := c.variables("show status like 'binlog_snapshot_%'")
 	return parseOffset(status["binlog_snapshot_file"], status["binlog_snapshot_position"]), err
 }
-
-// EndSnapshot ends the transaction, and releases its locks.
-func (c *Conn) EndSnapshot() error { return c.exec("commit") }
 
 // awaitXA waits until MariaDB no longer lists some XA transactions as prepared. An XID that stays listed has been
 // used again.

@@ -1,0 +1,279 @@
+package mysql
+
+import (
+	"context"
+	"errors"
+	"io"
+	"iter"
+	"time"
+
+	"github.com/apache/arrow-go/v18/arrow"
+	protocol "github.com/go-mysql-org/go-mysql/mysql"
+
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/connectors/internal/plancheck"
+	"github.com/sabot-stream/sabot/connectors/mysql/internal/server"
+)
+
+// A direct read returns the rows of a table to a one-off query or a preview. It takes a single query, and needs no
+// access to the binlog.
+//
+// The server cannot share a snapshot between connections, so the readers of one statement take turns on one
+// connection. If a reader needs it while another is unfinished, the other's remaining rows are kept in memory.
+
+// maxReadAheadBytes limits these rows for each reader.
+const maxReadAheadBytes = 64 << 20
+
+// directStall is how long the server keeps the snapshot and the locks of a statement that takes no rows.
+const directStall = time.Minute
+
+var errReaderClosed = errors.New("the reader is closed")
+
+// transaction is the connection and the snapshot of a statement's readers on one server.
+type transaction struct {
+	account string // as in server.Address.String
+	lookout *server.Lookout
+	conn    *server.Reader
+	began   server.Moment
+
+	turn   chan struct{} // its token guards conn, the fields below, and the readers
+	active *directReader // whose query is running, or nil
+	first  *server.Table // nil until a reader has been opened
+	locked map[connectors.TableName]bool
+}
+
+func beginTransaction(ctx context.Context, address server.Address, id string) (_ *transaction, err error) {
+	x := &transaction{account: address.String(), lookout: address.NewLookout(id)}
+	x.turn, x.locked = make(chan struct{}, 1), map[connectors.TableName]bool{}
+	if x.conn, err = x.lookout.Connect(ctx); err != nil {
+		x.lookout.Close()
+		return nil, err
+	}
+	if x.began, err = x.conn.Begin(ctx); err != nil {
+		x.Close()
+		return nil, err
+	}
+	return x, nil
+}
+
+// Close implements io.Closer. It must follow the Close of all readers.
+func (x *transaction) Close() error {
+	x.conn.Close()
+	x.lookout.Close()
+	return nil
+}
+
+// takeTurn waits for the connection, and frees it of the query of any other reader than r, which may be nil.
+// If it succeeds, the caller must call endTurn.
+func (x *transaction) takeTurn(ctx context.Context, r *directReader) error {
+	select {
+	case x.turn <- struct{}{}:
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	if other := x.active; other != nil && other != r && (r == nil || r.err == nil) {
+		other.readAhead(ctx)
+	}
+	return nil
+}
+
+func (x *transaction) endTurn() { <-x.turn }
+
+// admit locks a table, and checks that it can be read in the snapshot. Catalog is another connection.
+func (x *transaction) admit(ctx context.Context, catalog *server.Conn, t *server.Table) error {
+	if err := x.takeTurn(ctx, nil); err != nil {
+		return err
+	}
+	defer x.endTurn()
+	if x.first != nil {
+		for _, read := range []*server.Table{x.first, t} {
+			if !read.IsView && read.Engine != "InnoDB" {
+				return server.Invalid("table %s has the engine %s, which has no snapshots, so a statement cannot read "+
+					"it twice or with other tables: run alter table %s engine = InnoDB", read.Name, read.Engine, read.SQL())
+			}
+		}
+	}
+	err := x.conn.Lock(ctx, t, directStall)
+	if err == nil && t.IsView {
+		err = catalog.CheckView(t)
+	}
+	// The snapshot is taken after the first lock.
+	if err == nil && x.first != nil && !x.locked[t.Name] {
+		err = x.conn.CheckUnchanged(ctx, catalog, t, x.began)
+	}
+	if err != nil {
+		return err
+	}
+	if x.first == nil {
+		x.first = t
+	}
+	x.locked[t.Name] = true
+	return nil
+}
+
+// directReader implements connectors.Reader for a direct read.
+type directReader struct {
+	x     *transaction
+	ownsX bool
+
+	next   func() (connectors.Chunk, int, bool) // also returns the size of the chunk
+	stop   func()
+	cancel context.CancelFunc // ends the query
+
+	ready []connectors.Chunk // that Read has yet to return
+	err   error              // that follows them; nil until the query has ended
+}
+
+// openDirect opens the only table of a request. Statement and keys are as in connectors.OpenRequest.
+func openDirect(ctx context.Context, req connectors.LogRequest, statement connectors.SharedClientFunc,
+	keys arrow.RecordBatch) (connectors.Reader, error) {
+	req.Tables[0].Name, req.Tables[0].Position = req.Source, ""
+	f, _, err := newFeed(req)
+	if err != nil {
+		return nil, err
+	}
+	t := f.tables[0]
+	catalog, err := t.address.Connect(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer catalog.Close()
+	settings, c, err := lookUp(catalog, t.name)
+	if err != nil {
+		return nil, err
+	}
+	if err := t.checkExcluded(c); err != nil {
+		return nil, err
+	}
+	now := plancheck.Table{Name: t.name.String(), AnyKey: true}
+	now.Read = func(f arrow.Field) (bool, string) { return t.readsColumn(c, f) }
+	if err := plancheck.Compare(t.CapturedTable, now, plancheck.Stop); err != nil {
+		return nil, t.Source.Capabilities().Advise(err, req.Source)
+	}
+
+	from, arguments := selectByKeys(c, keys)
+	c.Key = nil // the job may not read it, and the query has no order
+	t.adopt(c)
+	q := t.query(t.selectList()+from, nil)
+	q.Arguments, q.Stall = arguments, directStall
+
+	r := &directReader{ownsX: statement == nil}
+	if r.x, err = joinTransaction(ctx, statement, t.address, settings.ID); err != nil {
+		return nil, err
+	}
+	r.prepare(ctx, f, q)
+	if err := r.x.admit(ctx, catalog, c); err != nil {
+		r.Close()
+		return nil, err
+	}
+	return r, nil
+}
+
+// joinTransaction returns the transaction of a statement, or a new one if statement is nil.
+func joinTransaction(ctx context.Context, statement connectors.SharedClientFunc, address server.Address, id string) (
+	*transaction, error) {
+	if statement == nil {
+		return beginTransaction(ctx, address, id)
+	}
+	shared, err := statement("mysql "+address.Endpoint(), func() (io.Closer, error) {
+		return beginTransaction(ctx, address, id)
+	})
+	if err != nil {
+		return nil, err
+	}
+	x := shared.(*transaction)
+	if x.account != address.String() {
+		return nil, server.Invalid("the statement reads one server as %s and as %s, which cannot share a snapshot: "+
+			"use the same user in both urls", x.account, address)
+	}
+	return x, nil
+}
+
+// prepare arranges for the first call of next to start a query, whose rows the feed's only table collects.
+func (r *directReader) prepare(ctx context.Context, f *feed, q server.Query) {
+	ctx, r.cancel = context.WithCancel(context.WithoutCancel(ctx))
+	t := f.tables[0]
+	r.next, r.stop = iter.Pull2(func(yield func(connectors.Chunk, int) bool) {
+		q.Row = func(values []protocol.FieldValue) error {
+			f.cells = t.appendCopied(f.cells[:0], values)
+			t.at.Rows++
+			f.appendRow(t, connectors.OpInsert, f.cells, t.at.Rows)
+			if f.room() > 0 {
+				return nil
+			}
+			bytes := f.bytes
+			f.rows, f.bytes = 0, 0
+			if !yield(t.chunk(), bytes) {
+				return errReaderClosed
+			}
+			return nil
+		}
+		if r.err = r.x.conn.Read(ctx, q); r.err == nil {
+			r.ready, r.err = append(r.ready, t.chunk()), io.EOF
+		} else if rest := t.chunk(); rest.Rows != nil {
+			rest.Rows.Release()
+		}
+		r.x.active = nil
+	})
+}
+
+// fetch adds the next chunk to r.ready, or sets r.err. It returns the size of the chunk.
+func (r *directReader) fetch(ctx context.Context) (bytes int) {
+	defer context.AfterFunc(ctx, r.cancel)()
+	r.x.active = r
+	chunk, bytes, ok := r.next()
+	if ok {
+		r.ready = append(r.ready, chunk)
+	}
+	return bytes
+}
+
+// readAhead ends the reader's query.
+func (r *directReader) readAhead(ctx context.Context) {
+	for bytes := 0; r.err == nil; bytes += r.fetch(ctx) {
+		if bytes > maxReadAheadBytes {
+			r.stop()
+			r.err = server.Invalid("the statement reads several tables of a MySQL server at the same time, and one "+
+				"has more than %d MiB left: select fewer columns, or create a materialized view", maxReadAheadBytes>>20)
+			return
+		}
+	}
+}
+
+// Read implements connectors.Reader.
+func (r *directReader) Read(ctx context.Context) (connectors.Chunk, error) {
+	if err := ctx.Err(); err != nil {
+		return connectors.Chunk{}, err
+	}
+	if err := r.x.takeTurn(ctx, r); err != nil {
+		return connectors.Chunk{}, err
+	}
+	defer r.x.endTurn()
+	if r.err == nil {
+		r.fetch(ctx)
+	}
+	if len(r.ready) == 0 {
+		return connectors.Chunk{}, r.err
+	}
+	chunk := r.ready[0]
+	r.ready = r.ready[1:]
+	return chunk, nil
+}
+
+// Close implements connectors.Reader. It ends an unfinished query, but not the statement's snapshot.
+func (r *directReader) Close() error {
+	r.x.turn <- struct{}{}
+	defer r.x.endTurn()
+	r.stop()
+	r.cancel()
+	for _, chunk := range r.ready {
+		if chunk.Rows != nil {
+			chunk.Rows.Release()
+		}
+	}
+	r.ready = nil
+	if r.ownsX {
+		return r.x.Close()
+	}
+	return nil
+}
