@@ -40,6 +40,8 @@ type transaction struct {
 	active *directReader // whose query is running, or nil
 	first  *server.Table // nil until a reader has been opened
 	locked map[connectors.TableName]bool
+	// hasSnapshot is set by the first query for rows. The tables that were locked before it need no check.
+	hasSnapshot bool
 }
 
 func beginTransaction(ctx context.Context, address server.Address, id string) (_ *transaction, err error) {
@@ -97,8 +99,7 @@ func (x *transaction) admit(ctx context.Context, catalog *server.Conn, t *server
 	if err == nil && t.IsView {
 		err = catalog.CheckView(t)
 	}
-	// The snapshot is taken after the first lock.
-	if err == nil && x.first != nil && !x.locked[t.Name] {
+	if err == nil && x.hasSnapshot && !x.locked[t.Name] {
 		err = x.conn.CheckUnchanged(ctx, catalog, t, x.began)
 	}
 	if err != nil {
@@ -221,6 +222,7 @@ func (r *directReader) prepare(ctx context.Context, f *feed, q server.Query) {
 func (r *directReader) fetch(ctx context.Context) (bytes int) {
 	defer context.AfterFunc(ctx, r.cancel)()
 	r.x.active = r
+	r.x.hasSnapshot = true
 	chunk, bytes, ok := r.next()
 	if ok {
 		r.ready = append(r.ready, chunk)

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -138,23 +139,60 @@ func TestStatementSeesOneState(t *testing.T) {
 	})
 }
 
+// numbered appends a number to the names of the tables in some statements.
+func numbered(i int, statements string) string {
+	return regexp.MustCompile(`\b(a|b|ghost|old|parts)\b`).ReplaceAllString(statements, fmt.Sprint("${1}", i))
+}
+
+// awaitLaterSecond waits until the creation times of all tables are clearly in the past.
+func awaitLaterSecond(db *session) {
+	db.Exec("set @later = unix_timestamp() + 1.1", "do sleep(@later - unix_timestamp(now(3)))")
+}
+
+func TestStatementSurvivesOtherMigrations(t *testing.T) {
+	onBoth(t, func(t *testing.T, db *session) {
+		db.Exec("create table a (id int primary key)", "create table b like a", "create table ghost like a",
+			"create table c like a", "insert into ghost values (1)")
+		awaitLaterSecond(db)
+		req, end := newStatement()
+		defer end()
+		// A table that is locked before the first read is safe, because the snapshot is taken later.
+		a := openDirect(t, db.URL, "a", req)
+		migrate(db, "rename table b to old, ghost to b", "insert into a values (1)", "insert into b values (2)")
+		b := openDirect(t, db.URL, "b", req)
+		if got := append(a.finish(), b.finish()...); !slices.Equal(got, []string{"1", "1", "2"}) {
+			t.Errorf("the tables have %q", got)
+		}
+		if db.Server.MariaDB {
+			openDirect(t, db.URL, "c", req).finish()
+		}
+	})
+}
+
 func TestStatementFailsWithoutOneState(t *testing.T) {
 	onBoth(t, func(t *testing.T, db *session) {
 		url, gaveWay := asJob(db), connectors.ErrGaveWay.Error()
-		for _, c := range []struct{ between, url, want string }{
+		cases := []struct{ between, url, want string }{
 			{"alter table a comment 'locked by the finished reader'", url, gaveWay},
 			{"rename table b to old, ghost to b, old to ghost", url, gaveWay},
 			{"alter table b rename column n to m, rename column id to n", url, gaveWay},
+			{"alter table b rename old; alter table ghost rename b", url, gaveWay},
+			{"alter table parts exchange partition p0 with table b", url, gaveWay},
 			{"truncate b", url, gaveWay},
 			{"alter table b engine = MyISAM", url, "has no snapshots"},
 			{"do 0", db.URL, "use the same user"},
-		} {
-			db.Exec("drop table if exists a, b, ghost", "create table a (id int primary key, n int)",
-				"create table b like a", "create table ghost like a", "insert into a values (1, 1)")
+		}
+		for i := range cases {
+			db.Exec(strings.Split(numbered(i, "create table a (id int primary key, n int); insert into a values (1, 1); "+
+				"create table b like a; create table ghost like a; "+
+				"create table parts (id int primary key, n int) partition by hash (id)"), "; ")...)
+		}
+		awaitLaterSecond(db)
+		for i, c := range cases {
 			req, end := newStatement()
-			openDirect(t, url, "a", req).finish()
-			migrate(db, c.between)
-			r, err := tryDirect(t, mysql.Source{URL: c.url, Table: "b"}, req)
+			openDirect(t, url, numbered(i, "a"), req).finish()
+			migrate(db, strings.Split(numbered(i, c.between), "; ")...)
+			r, err := tryDirect(t, mysql.Source{URL: c.url, Table: numbered(i, "b")}, req)
 			if err == nil {
 				_, err = r.rest()
 				must(t, r.Close())
