@@ -36,6 +36,10 @@ type transaction struct {
 	conn    *server.Reader
 	began   server.Moment
 
+	// queries is the parent of the readers' contexts, so that Close can end them.
+	queries    context.Context
+	endQueries context.CancelFunc
+
 	turn   chan struct{} // its token guards conn, the fields below, and the readers
 	active *directReader // whose query is running, or nil
 	first  *server.Table // nil until a reader has been opened
@@ -51,6 +55,7 @@ func beginTransaction(ctx context.Context, address server.Address, id string) (_
 		x.lookout.Close()
 		return nil, err
 	}
+	x.queries, x.endQueries = context.WithCancel(context.WithoutCancel(ctx))
 	if x.began, err = x.conn.Begin(ctx); err != nil {
 		x.Close()
 		return nil, err
@@ -58,8 +63,15 @@ func beginTransaction(ctx context.Context, address server.Address, id string) (_
 	return x, nil
 }
 
-// Close implements io.Closer. It must follow the Close of all readers.
+// Close implements io.Closer. A statement that reaches its time limit calls it while readers are open.
+// They then fail.
 func (x *transaction) Close() error {
+	x.endQueries()
+	x.turn <- struct{}{}
+	defer x.endTurn()
+	if r := x.active; r != nil {
+		r.stop()
+	}
 	x.conn.Close()
 	x.lookout.Close()
 	return nil
@@ -162,7 +174,7 @@ func openDirect(ctx context.Context, req connectors.LogRequest, statement connec
 	if r.x, err = joinTransaction(ctx, statement, t.address, settings.ID); err != nil {
 		return nil, err
 	}
-	r.prepare(ctx, f, q)
+	r.prepare(r.x.queries, f, q)
 	if err := r.x.admit(ctx, catalog, c); err != nil {
 		r.Close()
 		return nil, err
@@ -192,7 +204,7 @@ func joinTransaction(ctx context.Context, statement connectors.SharedClientFunc,
 
 // prepare arranges for the first call of next to start a query, whose rows the feed's only table collects.
 func (r *directReader) prepare(ctx context.Context, f *feed, q server.Query) {
-	ctx, r.cancel = context.WithCancel(context.WithoutCancel(ctx))
+	ctx, r.cancel = context.WithCancel(ctx)
 	t := f.tables[0]
 	r.next, r.stop = iter.Pull2(func(yield func(connectors.Chunk, int) bool) {
 		q.Row = func(values []protocol.FieldValue) error {
@@ -265,7 +277,6 @@ func (r *directReader) Read(ctx context.Context) (connectors.Chunk, error) {
 // Close implements connectors.Reader. It ends an unfinished query, but not the statement's snapshot.
 func (r *directReader) Close() error {
 	r.x.turn <- struct{}{}
-	defer r.x.endTurn()
 	r.stop()
 	r.cancel()
 	for _, chunk := range r.ready {
@@ -274,6 +285,7 @@ func (r *directReader) Close() error {
 		}
 	}
 	r.ready = nil
+	r.x.endTurn()
 	if r.ownsX {
 		return r.x.Close()
 	}

@@ -248,3 +248,30 @@ func TestBinlogIsSentOnce(t *testing.T) {
 		}
 	})
 }
+
+// A statement that reaches its time limit closes its snapshot before its readers.
+func TestStatementEndsBeforeItsReaders(t *testing.T) {
+	onBoth(t, func(t *testing.T, db *session) {
+		url := asJob(db)
+		createWide(db, "t", ")")
+		db.Exec("create view slow as select sum(a.id + b.id + c.id + d.id) n from t a, t b, t c, t d")
+		for _, table := range []string{"t", "slow"} {
+			req, end := newStatement()
+			r := openDirect(t, url, table, req)
+			var reading sync.WaitGroup
+			if table == "t" {
+				r.mustRead()
+			} else {
+				reading.Go(func() { _, _ = r.next() }) // the next read repeats its error
+				awaitSessions(t, db, "info like 'select `n`%'", 1)
+			}
+			end()
+			reading.Wait()
+			if _, err := r.rest(); err == nil {
+				t.Errorf("the read of %s has succeeded", table)
+			}
+			awaitSessions(t, db, "true", 0)
+			must(t, r.Close())
+		}
+	})
+}

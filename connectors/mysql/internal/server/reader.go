@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"net"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -23,7 +24,7 @@ type Reader struct {
 	conn      *Conn
 	lookout   *Lookout
 	isLimited bool // the timeouts have been lowered
-	// failure is set once the connection has been closed with a statement or a transaction in progress.
+	// failure is set once the connection has been closed.
 	failure atomic.Pointer[error]
 }
 
@@ -131,6 +132,7 @@ func (r *Reader) End(ctx context.Context) error {
 
 // Close ends the connection. It must not be called during another call.
 func (r *Reader) Close() {
+	r.failure.CompareAndSwap(nil, &net.ErrClosed) // a later abort would reopen the lookout's connection
 	r.lookout.forget(r)
 	r.conn.Close()
 }
