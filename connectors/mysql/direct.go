@@ -3,6 +3,7 @@ package mysql
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"iter"
 	"time"
@@ -31,10 +32,11 @@ var errReaderClosed = errors.New("the reader is closed")
 
 // transaction is the connection and the snapshot of a statement's readers on one server.
 type transaction struct {
-	account string // as in server.Address.String
-	lookout *server.Lookout
-	conn    *server.Reader
-	began   server.Moment
+	address  server.Address
+	settings *server.Settings
+	lookout  *server.Lookout
+	conn     *server.Reader
+	began    server.Moment
 
 	// queries is the parent of the readers' contexts, so that Close can end them.
 	queries    context.Context
@@ -48,8 +50,8 @@ type transaction struct {
 	hasSnapshot bool
 }
 
-func beginTransaction(ctx context.Context, address server.Address, id string) (_ *transaction, err error) {
-	x := &transaction{account: address.String(), lookout: address.NewLookout(id)}
+func beginTransaction(ctx context.Context, address server.Address, s *server.Settings) (_ *transaction, err error) {
+	x := &transaction{address: address, settings: s, lookout: address.NewLookout(s.ID)}
 	x.turn, x.locked = make(chan struct{}, 1), map[connectors.TableName]bool{}
 	if x.conn, err = x.lookout.Connect(ctx); err != nil {
 		x.lookout.Close()
@@ -171,7 +173,12 @@ func openDirect(ctx context.Context, req connectors.LogRequest, statement connec
 	q.Arguments, q.Stall = arguments, directStall
 
 	r := &directReader{ownsX: statement == nil}
-	if r.x, err = joinTransaction(ctx, statement, t.address, settings.ID); err != nil {
+	if r.ownsX {
+		r.x, err = beginTransaction(ctx, t.address, settings)
+	} else {
+		r.x, err = joinTransaction(ctx, statement, catalog, t.address, settings)
+	}
+	if err != nil {
 		return nil, err
 	}
 	r.prepare(r.x.queries, f, q)
@@ -182,24 +189,54 @@ func openDirect(ctx context.Context, req connectors.LogRequest, statement connec
 	return r, nil
 }
 
-// joinTransaction returns the transaction of a statement, or a new one if statement is nil.
-func joinTransaction(ctx context.Context, statement connectors.SharedClientFunc, address server.Address, id string) (
-	*transaction, error) {
-	if statement == nil {
-		return beginTransaction(ctx, address, id)
+// joinTransaction returns the statement's transaction on the server to which catalog is connected.
+func joinTransaction(ctx context.Context, statement connectors.SharedClientFunc, catalog *server.Conn,
+	address server.Address, settings *server.Settings) (*transaction, error) {
+	// The statement numbers its servers, because neither a host name nor Settings.ID identifies one.
+	for n := 0; ; n++ {
+		isNew := false
+		shared, err := statement(fmt.Sprint("mysql ", n), func() (io.Closer, error) {
+			isNew = true
+			return beginTransaction(ctx, address, settings)
+		})
+		if err != nil {
+			return nil, err
+		}
+		x := shared.(*transaction)
+		if isNew {
+			return x, nil
+		}
+		isSame, err := x.isOnServer(ctx, catalog, address, settings.ID)
+		switch {
+		case err != nil:
+			return nil, err
+		case !isSame:
+			continue
+		case x.settings.Account != settings.Account:
+			return nil, server.Invalid("the statement reads one server as %s and as %s, which cannot share a snapshot: "+
+				"use the same user and host in both urls", x.address, address)
+		}
+		return x, nil
 	}
-	shared, err := statement("mysql "+address.Endpoint(), func() (io.Closer, error) {
-		return beginTransaction(ctx, address, id)
-	})
-	if err != nil {
-		return nil, err
+}
+
+// isOnServer reports whether catalog, which has the given address and Settings.ID, reaches the transaction's server.
+func (x *transaction) isOnServer(ctx context.Context, catalog *server.Conn, address server.Address, id string) (
+	bool, error) {
+	isSameAddress := x.address.String() == address.String()
+	switch {
+	case id != x.settings.ID && isSameAddress:
+		return false, server.ErrTwoServers
+	case id != x.settings.ID:
+		return false, nil
+	case isSameAddress:
+		return true, nil
 	}
-	x := shared.(*transaction)
-	if x.account != address.String() {
-		return nil, server.Invalid("the statement reads one server as %s and as %s, which cannot share a snapshot: "+
-			"use the same user in both urls", x.account, address)
+	if err := x.takeTurn(ctx, nil); err != nil {
+		return false, err
 	}
-	return x, nil
+	defer x.endTurn()
+	return x.conn.SharesServer(ctx, catalog)
 }
 
 // prepare arranges for the first call of next to start a query, whose rows the feed's only table collects.

@@ -18,6 +18,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/mysql"
 	"github.com/sabot-stream/sabot/internal/base/dryrun"
+	"github.com/sabot-stream/sabot/internal/testutil/proxy"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
@@ -129,7 +130,8 @@ func TestStatementSeesOneState(t *testing.T) {
 
 		interrupted := openDirect(t, url, "a", req)
 		rows := interrupted.mustRead()
-		if got := openDirect(t, url, "b", req).finish(); !slices.Equal(got, []string{"1"}) {
+		alias := strings.Replace(url, db.Server.Addr, proxy.To(t, db.Server.Addr, nil).Addr, 1)
+		if got := openDirect(t, alias, "b", req).finish(); !slices.Equal(got, []string{"1"}) {
 			t.Errorf("b has %q", got)
 		}
 		if rows = append(rows, interrupted.finish()...); len(rows) != wideRows {
@@ -137,6 +139,19 @@ func TestStatementSeesOneState(t *testing.T) {
 		}
 		awaitSessions(t, db, "true", 2)
 	})
+}
+
+func TestStatementTellsServersWithOneIDApart(t *testing.T) {
+	tier.Full(t)
+	req, end := newStatement()
+	defer end()
+	for _, want := range []string{"1", "2"} {
+		db := mariaDB.Start(t, "--server-id=1").Database(t)
+		db.Exec("create table t as select " + want + " as id")
+		if got := openDirect(t, db.URL, "t", req).finish(); !slices.Equal(got, []string{want}) {
+			t.Errorf("server %s has %q", want, got)
+		}
+	}
 }
 
 // numbered appends a number to the names of the tables in some statements.

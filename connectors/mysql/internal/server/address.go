@@ -81,16 +81,6 @@ func (a Address) Database() string {
 	return strings.TrimPrefix(u.Path, "/")
 }
 
-// Endpoint returns the server's host and port, or its socket.
-func (a Address) Endpoint() string {
-	u, err := a.parse()
-	if err != nil {
-		return ""
-	}
-	_, address := endpoint(u)
-	return address
-}
-
 // String returns the user and the server, without the password and the database.
 func (a Address) String() string {
 	u, err := a.parse()

@@ -59,6 +59,10 @@ func (a Address) Connect(ctx context.Context) (*Conn, error) {
 	return c, nil
 }
 
+// ErrTwoServers means that one Address leads to several servers.
+var ErrTwoServers = errors.New("two connections have reached different servers, so the url must not lead to a " +
+	"load balancer")
+
 // ConnectTo is like Connect, but fails unless it reaches the server with the given Settings.ID.
 func (a Address) ConnectTo(ctx context.Context, id string) (*Conn, error) {
 	c, err := a.Connect(ctx)
@@ -67,7 +71,7 @@ func (a Address) ConnectTo(ctx context.Context, id string) (*Conn, error) {
 	}
 	found, err := c.value("select @@" + c.idVariable())
 	if err == nil && found != id {
-		err = errors.New("two connections have reached different servers, so the url must not lead to a load balancer")
+		err = ErrTwoServers
 	}
 	if err != nil {
 		c.Close()

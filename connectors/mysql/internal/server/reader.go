@@ -3,6 +3,7 @@ package server
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"fmt"
 	"net"
 	"sync"
@@ -135,6 +136,21 @@ func (r *Reader) Close() {
 	r.failure.CompareAndSwap(nil, &net.ErrClosed) // a later abort would reopen the lookout's connection
 	r.lookout.forget(r)
 	r.conn.Close()
+}
+
+// SharesServer reports whether another connection has reached the same server. Equal values of
+// Settings.ID do not prove that: MariaDB's is 1 by default, and a cloned MySQL server keeps its own.
+func (r *Reader) SharesServer(ctx context.Context, other *Conn) (bool, error) {
+	name := literal("sabot " + rand.Text())
+	if err := other.Exec("do get_lock(" + name + ", 0)"); err != nil { // its Close releases the lock
+		return false, err
+	}
+	var holder string
+	err := r.run(ctx, func() (err error) {
+		holder, err = r.conn.value("select is_used_lock(" + name + ")")
+		return err
+	})
+	return holder != "", err
 }
 
 // Lock locks a table or a view until End, so that its definition stays as it is. Stall is as in
