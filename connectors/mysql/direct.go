@@ -169,8 +169,8 @@ func openDirect(ctx context.Context, req connectors.LogRequest, statement connec
 	from, arguments := selectByKeys(c, keys)
 	c.Key = nil // the job may not read it, and the query has no order
 	t.adopt(c)
-	q := t.query(t.selectList()+from, nil)
-	q.Arguments, q.Stall = arguments, directStall
+	q := server.Query{Table: c, SQL: t.selectList() + from, Arguments: arguments, Stall: directStall}
+	q.Fields = t.checkFields
 
 	r := &directReader{ownsX: statement == nil}
 	if r.ownsX {

@@ -324,3 +324,18 @@ func TestKeysUseTheIndex(t *testing.T) {
 		}
 	})
 }
+
+func TestTableWithoutTablespaceIsNotEmpty(t *testing.T) {
+	onBoth(t, func(t *testing.T, db *session) {
+		db.Exec("create table t (id int primary key)", "alter table t discard tablespace")
+		defer db.Exec("drop table t")
+		r, err := tryDirect(t, mysql.Source{URL: db.URL, Table: "t"}, connectors.OpenRequest{})
+		if err == nil {
+			_, err = r.rest()
+			must(t, r.Close())
+		}
+		if !strings.Contains(fmt.Sprint(err), "discarded") {
+			t.Errorf("the error is %v", err)
+		}
+	})
+}

@@ -168,10 +168,11 @@ func (c chunker) bisect(ctx context.Context, conn *server.Reader, r keyRange, le
 func (c chunker) highestKey(ctx context.Context, conn *server.Reader) (key []string, err error) {
 	w := c.writers[c.keyAt[0]]
 	query := fmt.Sprintf("select %s from %s order by 1 desc limit 1", w.Select(), c.catalog.FromIndex())
-	err = conn.Read(ctx, server.Query{Table: c.catalog, SQL: query, Row: func(values []protocol.FieldValue) error {
+	row := func(values []protocol.FieldValue) error {
 		key = []string{w.Literal(w.Copied(&values[0]))}
 		return nil
-	}})
+	}
+	err = conn.Read(ctx, server.Query{Table: c.catalog, SQL: query, IsCopy: true, Row: row})
 	return key, err
 }
 

@@ -110,9 +110,9 @@ func (r *relation) selectList() string {
 // selectAll returns a query for the cells of all rows.
 func (r *relation) selectAll() string { return r.selectList() + " from " + r.catalog.From() }
 
-// query returns a query whose select list is selectList.
+// query returns a query of a copy whose select list is selectList.
 func (r *relation) query(sql string, row func([]protocol.FieldValue) error) server.Query {
-	return server.Query{Table: r.catalog, SQL: sql, Fields: r.checkFields, Row: row}
+	return server.Query{Table: r.catalog, SQL: sql, IsCopy: true, Fields: r.checkFields, Row: row}
 }
 
 // checkFields fails if DDL has changed a column since the catalog was read.

@@ -37,6 +37,9 @@ type Query struct {
 	// Stall is how long the caller may wait for its consumer before End. It is 0 if the caller never does. The
 	// first Query of a transaction decides.
 	Stall time.Duration
+	// IsCopy means that the caller follows the binlog. It may take a table without a tablespace for an
+	// empty one, because the log will show the IMPORT TABLESPACE.
+	IsCopy bool
 
 	Fields func([]*mysql.Field) error // checks the fields of the result; may be nil
 	Row    func([]mysql.FieldValue) error
@@ -196,7 +199,7 @@ func (r *Reader) Read(ctx context.Context, q Query) error {
 		}
 		r.conn.setDeadline(time.Time{})
 		return stopped
-	case n == errTablespaceDiscarded: // the table has no rows until IMPORT TABLESPACE, which the log has
+	case n == errTablespaceDiscarded && q.IsCopy:
 		return nil
 	}
 	return err
