@@ -89,6 +89,17 @@ func TestLookoutReconnects(t *testing.T) {
 	})
 }
 
+func TestReadEndsIfItsLockCannotBeProbed(t *testing.T) {
+	onBoth(t, func(t *testing.T, db *session) {
+		createWide(db, "t", ")")
+		r := openDirect(t, asJob(db), "t", connectors.OpenRequest{})
+		defer r.Close()
+		r.mustRead()
+		db.Exec("revoke select on " + db.Name + ".* from " + db.Name + "@'127.0.0.1'")
+		migrate(db, "drop table t")
+	})
+}
+
 func TestCopyOverFourConnections(t *testing.T) {
 	onBoth(t, func(t *testing.T, db *session) {
 		db.Exec("create table t (id int primary key)", "insert into t select i from "+series(1000))

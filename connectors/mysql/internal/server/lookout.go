@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	// A table is probed at this interval once a Reader has locked it for as long.
+	// probeInterval is the time from a lock to its first probe, and between two probes.
 	probeInterval = 100 * time.Millisecond
 	// probeMillis is how long a probe waits for its lock on MySQL. MariaDB does not wait at all.
 	probeMillis = 150
@@ -195,10 +195,11 @@ func (c *Conn) isWanted(t *Table) (bool, error) {
 	switch err := c.Exec(probe); code(err) {
 	case mysql.ER_LOCK_WAIT_TIMEOUT, errQueryTimeout:
 		return true, nil
-	case 0:
+	case mysql.ER_BAD_FIELD_ERROR, mysql.ER_UNKNOWN_TABLE, errTablespaceDiscarded: // these follow the lock
+		return false, nil
+	default: // after a REVOKE, for example, the probe fails before it could wait
 		return false, err
 	}
-	return false, nil // the server has rejected the query without waiting, as it always does for a view
 }
 
 // noRows returns the rest of a query after "select" that locks the table, but evaluates nothing.
