@@ -1,6 +1,7 @@
 package mysql
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -83,6 +84,7 @@ func (r *checksumReader) describe(ctx context.Context) (*server.Settings, *serve
 func (r *checksumReader) read(ctx context.Context, q server.Query, identify func([]protocol.FieldValue) uint64) error {
 	passed, pass := map[uint64]int{}, q.Row
 	q.Table = r.table
+	var passErr error // a retry would skip the row that has failed
 	for attempt, delay := 1, minRetryDelay; ; attempt, delay = attempt+1, min(2*delay, maxRetryDelay) {
 		seen := map[uint64]int{}
 		q.Row = func(values []protocol.FieldValue) error {
@@ -91,11 +93,12 @@ func (r *checksumReader) read(ctx context.Context, q server.Query, identify func
 				return nil
 			}
 			passed[id]++
-			return pass(values)
+			passErr = pass(values)
+			return passErr
 		}
 		isLost, err := r.attempt(ctx, q)
-		if !isLost || attempt == checksumAttempts {
-			return err
+		if !isLost || passErr != nil || attempt == checksumAttempts {
+			return cmp.Or(passErr, err)
 		}
 		if err := wall.Sleep(ctx, delay); err != nil {
 			return err

@@ -191,11 +191,15 @@ func TestVerificationGivesWayAndRetries(t *testing.T) {
 		must(t, err)
 		defer r.Close()
 		visits, ids := 0, map[int64]bool{}
+		var failure error // of the first visit
 		visitAll := func(migration ...string) error {
 			visits = 0
 			return r.Rows(t.Context(), rowhash.Selection{}, func(row rowhash.Row, _ uint64) error {
 				if visits++; visits == 1 {
 					migrate(db, migration...)
+					if failure != nil {
+						return failure
+					}
 				}
 				ids[row[0].Int] = true
 				return nil
@@ -204,6 +208,11 @@ func TestVerificationGivesWayAndRetries(t *testing.T) {
 		if err := visitAll("alter table t comment 'a'"); err != nil || visits != rows || len(ids) != rows {
 			t.Errorf("%d visits have seen %d rows, with the error %v", visits, len(ids), err)
 		}
+		failure = errors.New("the visitor has failed")
+		if err := visitAll("alter table t comment 'b'"); !errors.Is(err, failure) {
+			t.Errorf("after a failed visit and %d others, the error is %v", visits-1, err)
+		}
+		failure = nil
 		if err := visitAll("alter table t add n int"); !errors.Is(err, connectors.ErrReplan) {
 			t.Errorf("after a new column, the error is %v", err)
 		}
