@@ -104,7 +104,13 @@ func TestCopyOverFourConnections(t *testing.T) {
 	onBoth(t, func(t *testing.T, db *session) {
 		db.Exec("create table t (id int primary key)", "insert into t select i from "+series(1000))
 		db.URL = asJob(db)
-		db.Exec("alter user " + db.Name + "@'127.0.0.1' with max_user_connections 4")
+		limit := "alter user " + db.Name + "@'127.0.0.1' with max_user_connections "
+		db.Exec(limit + "2")
+		_, err := tryDirect(t, mysql.Source{URL: db.URL, Table: "t"}, connectors.OpenRequest{})
+		if !strings.Contains(fmt.Sprint(err), "max_user_connections of at least 4") {
+			t.Errorf("with too few connections, the error is %v", err)
+		}
+		db.Exec(limit + "4")
 		f := follow(t, db, mysql.Source{}, "t")
 		f.maxRows = 25
 		f.expect()

@@ -51,14 +51,18 @@ func (l *Lookout) Connect(ctx context.Context) (*Reader, error) {
 	l.using.Lock()
 	err := l.dial(ctx)
 	l.using.Unlock()
-	if err != nil {
+	r := &Reader{lookout: l}
+	if err == nil {
+		r.conn, err = l.address.connectBeyond(ctx, l.id)
+	}
+	switch n := code(err); {
+	case n == mysql.ER_USER_LIMIT_REACHED, n == mysql.ER_TOO_MANY_USER_CONNECTIONS:
+		return nil, fmt.Errorf("%w; a job that copies a table needs max_user_connections of at least 4, and each "+
+			"one-off query or verification 3 more", err)
+	case err != nil:
 		return nil, err
 	}
-	conn, err := l.address.connectBeyond(ctx, l.id)
-	if err != nil {
-		return nil, err
-	}
-	return &Reader{conn: conn, lookout: l}, nil
+	return r, nil
 }
 
 func gaveWay(t *Table) error {
