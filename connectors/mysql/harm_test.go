@@ -301,3 +301,32 @@ func TestStatementEndsBeforeItsReaders(t *testing.T) {
 		}
 	})
 }
+
+// A proxy shortens the job's first limit to a second. The server then drops a scan whose rows nobody takes, and the
+// connection that keeps it from purging the binlog. The next scan gets more time.
+func TestServerDropsAStalledJob(t *testing.T) {
+	tier.Full(t)
+	onBoth(t, func(t *testing.T, db *session) {
+		createWide(db, "t", ")")
+		var isLonger atomic.Bool
+		db.URL = strings.Replace(asJob(db), db.Server.Addr, proxy.To(t, db.Server.Addr,
+			func(requests, answers io.Reader) (io.Reader, io.Reader) {
+				return proxy.Tap(requests, func(b []byte) {
+					const set = "set net_write_timeout = "
+					if i := strings.Index(string(b), set+"600"); i >= 0 {
+						copy(b[i:], set+"  1")
+					} else if strings.Contains(string(b), set+"2400") {
+						isLonger.Store(true)
+					}
+				}), answers
+			}).Addr, 1)
+		f := follow(t, db, mysql.Source{}, "t")
+		must(t, f.readUntil("the first rows", func() bool { return f.count() > 0 }))
+		db.Exec("insert into t select * from t")
+		awaitSessions(t, db, "(command like 'Binlog Dump%' or info like 'select `id`%')", 0)
+		must(t, f.readUntil("the copy", f.isIdle))
+		if f.count() != 2*wideRows || !isLonger.Load() {
+			t.Errorf("the table has %d rows, and the limit has grown: %t", f.count(), isLonger.Load())
+		}
+	})
+}

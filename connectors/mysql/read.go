@@ -29,8 +29,8 @@ const (
 )
 
 // stallLimit returns how long the server waits for a feed under backpressure. Meanwhile, it can purge neither the
-// binlog nor the row versions that a scan needs. A scan that outlasts the limit starts over, so the limit grows
-// until it suits the slowest consumer.
+// binlog nor the row versions that a scan needs. If the server then drops either connection, the scan starts over.
+// With a fixed limit, a slow consumer would never get to its end, so each restart quadruples the limit.
 func (f *feed) stallLimit() time.Duration {
 	restarts := 0
 	for _, t := range f.tables {
