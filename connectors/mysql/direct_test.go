@@ -62,7 +62,11 @@ func (r direct) next() (rows []string, err error) {
 	for i := range int(chunk.Rows.NumRows()) {
 		var values []string
 		for _, c := range chunk.Rows.Columns() {
-			values = append(values, fmt.Sprintf("%.200s", types.Format(c.DataType(), vector.ValueAt(c, i))))
+			text := "null"
+			if c.IsValid(i) {
+				text = types.Format(c.DataType(), vector.ValueAt(c, i))
+			}
+			values = append(values, fmt.Sprintf("%.200s", text))
 		}
 		rows = append(rows, strings.Join(values, "|"))
 	}
@@ -178,7 +182,7 @@ func TestStatementSurvivesOtherMigrations(t *testing.T) {
 		if got := append(a.finish(), b.finish()...); !slices.Equal(got, []string{"1", "1", "2"}) {
 			t.Errorf("the tables have %q", got)
 		}
-		if db.Server.MariaDB {
+		if db.Server.MariaDB { // only there does a rename show which tables it has changed
 			openDirect(t, db.URL, "c", req).finish()
 		}
 	})
@@ -260,6 +264,33 @@ func TestKeysOfAllTypes(t *testing.T) {
 			want := openDirect(t, source.URL, source.Table, connectors.OpenRequest{}).finish()
 			if got := readKeys(t, source, want...); !slices.Equal(got, want) {
 				t.Errorf("the keys %q of type %s find %q", want, c.sql, got)
+			}
+		}
+	})
+}
+
+// A lookup is a prepared statement, whose result the server encodes differently.
+func TestLookupReadsAllTypesLikeAScan(t *testing.T) {
+	tier.Full(t)
+	onBoth(t, func(t *testing.T, db *session) {
+		db.Exec("set sql_mode = 'ALLOW_INVALID_DATES', time_zone = '+02:00'")
+		zeros := []string{"'0000-00-00'", "'2024-00-00'", "'2024-02-31'"}
+		for i, c := range append([]typeCase{{sql: "date", values: zeros}, {sql: "datetime(3)", values: zeros},
+			{sql: "timestamp", values: zeros[:1]}}, typeCases...) {
+			if c.only != "" && (c.only == "mariadb") != db.Server.MariaDB {
+				continue
+			}
+			source := mysql.Source{URL: db.URL + "?ssl-mode=disabled", Table: fmt.Sprint("t", i), ZeroDatesAsNull: true}
+			db.Exec("create table " + source.Table + " (k int, n int, v " + c.sql + ", primary key (k, n))")
+			for n, value := range append([]string{"null"}, c.values...) {
+				literal, _, _ := strings.Cut(value, " => ")
+				db.Exec(fmt.Sprintf("insert ignore into %s (k, n, v) values (1, %d, %s)", source.Table, n, literal))
+			}
+			scan, err := tryDirect(t, source, connectors.OpenRequest{})
+			must(t, err)
+			want := scan.finish()
+			if got := readKeys(t, source, "1"); !slices.Equal(got, want) {
+				t.Errorf("type %s: a lookup returns %q, and a scan %q", c.sql, got, want)
 			}
 		}
 	})
