@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -15,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/sabot-stream/sabot/internal/testutil/harm"
 	"github.com/sabot-stream/sabot/internal/testutil/mysqltest"
 	"github.com/sabot-stream/sabot/internal/testutil/runtest"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
@@ -22,16 +24,17 @@ import (
 )
 
 // Mirrors to PostgreSQL, Iceberg and Kafka, and a query, follow random writes with cascades over several
-// levels, tables without keys and XA transactions, while their processes are killed.
+// levels, tables without keys and XA transactions, while their processes are killed. The job does
+// no harm to its source, as package harm judges it.
 func TestMirrorsThroughRandomCascades(t *testing.T) {
 	tier.Integration(t)
 	t.Parallel()
 	for i := range uint64(*mirrorHistories) {
 		seed := uint64(*runtest.FirstSeed) + i
 		for _, server := range []string{"mysql", "mariadb"} {
-			for _, mode := range []string{"long", "invocations", "cluster"} {
+			for _, mode := range modes {
 				t.Run(fmt.Sprint("history ", seed, " ", server, " ", mode), func(t *testing.T) {
-					if server != "mysql" || mode != "cluster" {
+					if server != "mysql" || (mode != "cluster" && mode != "clients") {
 						tier.Full(t)
 					}
 					t.Parallel()
@@ -46,7 +49,8 @@ func TestMirrorsThroughRandomCascades(t *testing.T) {
 type cascadeTrial struct {
 	*deployment
 	source       *mysqltest.Session
-	lake, broker string
+	lake, broker string   // empty in the mode clients
+	clients      *clients // nil in the other modes
 }
 
 var familyColumns = map[string][]string{
@@ -58,20 +62,51 @@ var familyColumns = map[string][]string{
 const pairsQuery = "select b.a, count(*) n from %[1]sb b join %[1]skept k on k.a = b.a group by b.a"
 
 func newCascadeTrial(t *testing.T, server string, seed uint64, mode string) *cascadeTrial {
+	db := sharedServers[server].Borrow(t).Database(t)
+	r := newMySQLRig(t, server, db)
+	r.url = asJob(db.URL)
+	c := &cascadeTrial{deployment: newDeployment(r, seed, mode), source: db}
+	r.more = fmt.Sprintf(`create table pairs (primary key (a)) with (connector = 'postgres', url = '%s', table = 'pairs',
+		create = true); insert into pairs `, r.to.URL) + fmt.Sprintf(pairsQuery, "shop.")
+	if mode == "clients" {
+		c.addClients()
+	} else {
+		c.addLakeAndTopics()
+	}
+	r.Opt.Checkpoint, r.Opt.Lanes = 200*time.Millisecond, 1+c.r.IntN(2)
+	c.judge = harm.WatchMySQL(t, db.Server, harm.DefaultLimits)
+	return c
+}
+
+func (c *cascadeTrial) addLakeAndTopics() {
 	kafka, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.DefaultNumPartitions(2))
 	if err != nil {
-		t.Fatal(err)
+		c.T.Fatal(err)
 	}
-	t.Cleanup(kafka.Close)
-	r := newRigOn(t, server)
-	c := &cascadeTrial{deployment: newDeployment(r, seed, mode), lake: t.TempDir()}
-	c.source, c.broker = sharedServers[server].Get(t).Session(t, r.schema), kafka.ListenAddrs()[0]
-	r.more = r.mirror("lake", fmt.Sprintf("connector = 'iceberg', url = '%s/{table}', roll_age = '200ms'", c.lake)) +
-		r.mirror("events", fmt.Sprintf("connector = 'kafka', brokers = '%s', topic = '{table}'", c.broker)) +
-		fmt.Sprintf(`create table pairs (primary key (a)) with (connector = 'postgres', url = '%s', table = 'pairs',
-			create = true); insert into pairs `, r.to.URL) + fmt.Sprintf(pairsQuery, "shop.")
-	r.Opt.Checkpoint, r.Opt.Lanes = 200*time.Millisecond, 1+c.r.IntN(2)
-	return c
+	c.T.Cleanup(kafka.Close)
+	c.lake, c.broker = c.T.TempDir(), kafka.ListenAddrs()[0]
+	c.more = c.mirror("lake", fmt.Sprintf("connector = 'iceberg', url = '%s/{table}', roll_age = '200ms'", c.lake)) +
+		c.mirror("events", fmt.Sprintf("connector = 'kafka', brokers = '%s', topic = '{table}'", c.broker)) + c.more
+}
+
+func (c *cascadeTrial) addClients() {
+	side := c.source.Server.Session(c.T, c.schema)
+	c.T.Cleanup(func() { side.Exec("drop table big") }) // Later histories use the server too.
+	c.options = fmt.Sprintf(", exclude = array['%s.big', '%[1]s.beat']", c.schema)
+	side.Exec("create table big (id int primary key, n int, filler text as (repeat('x', 2100)) virtual)",
+		"insert into big (id, n) values (1, 1)", "set sql_log_bin = 0")
+	for rows := 1; rows < bigRows; rows *= 2 {
+		side.Exec(fmt.Sprintf("insert into big (id, n) select id + %d, n + %[1]d from big", rows))
+	}
+	side.Exec("set sql_log_bin = 1")
+	c.clients = &clients{source: fmt.Sprintf("connector = 'mysql', url = '%s'", c.url), schema: side.Name,
+		write: func(statement string) { side.Exec(statement) }, migrations: []string{
+			"alter table {t} add {new} int",
+			"alter table {t} alter n set default 1",
+			"create index {new} on {t} (id)",
+			"optimize table {t}",
+		}}
+	c.clients.addTo(c.deployment)
 }
 
 func (c *cascadeTrial) play() {
@@ -79,19 +114,34 @@ func (c *cascadeTrial) play() {
 	for range 1000 {
 		_, _ = c.source.Try(captured.FamilyStatement(c.r)) // many violate a constraint
 	}
-	for range roundsOfMigrations() {
+	for left := c.rounds(); left > 0; left-- {
 		stop := c.write()
 		if c.processes == nil { // the first copy runs under writes
 			c.start()
 		}
-		for range 8 {
+		for i := range 8 {
 			c.disturb()
+			if i%4 == 0 {
+				c.maintain()
+			}
 		}
 		stop()
 		c.converge(c.difference)
+		c.clients.act(left)
 	}
+	c.expectNoHarm()
 	c.kill()
 	c.Fsck()
+}
+
+// maintain runs a statement that needs a table for itself, but changes no row.
+func (c *cascadeTrial) maintain() {
+	tables := slices.Sorted(maps.Keys(familyColumns))
+	statements := []string{"optimize table %s", "analyze table %s", "alter table %s alter n set default 1"}
+	statement := fmt.Sprintf(statements[c.r.IntN(len(statements))], tables[c.r.IntN(len(tables))])
+	c.T.Log(statement)
+	_, _ = c.source.Try(statement) // It may deadlock with the writers.
+	c.restarts++
 }
 
 // write changes the tables in two sessions until stop is called.
@@ -140,10 +190,16 @@ func (c *cascadeTrial) difference() string {
 		if d := differs("app."+table, columns, want); d != "" {
 			return d
 		}
+		if c.lake == "" {
+			continue
+		}
 		if got := c.topicRows(table, columns); !slices.Equal(got, want) {
 			return fmt.Sprintf("the topic %s has the rows\n%q, want\n%q", table, got, want)
 		}
 		queries[c.lake+"/"+table], wants[c.lake+"/"+table] = rowsQuery("t", columns), want
+	}
+	if c.lake == "" {
+		return ""
 	}
 	if !c.lakeIsIdle() { // its readers take seconds to start
 		return "the lake has changes to publish"

@@ -9,16 +9,24 @@ import (
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/testutil/harm"
 	"github.com/sabot-stream/sabot/internal/testutil/runtest"
 	"github.com/sabot-stream/sabot/run"
 )
 
-// deployment runs a rig's job in one of the modes long, invocations and cluster, and kills it at random.
+// modes lists the ways to run a job. The mode clients is like long, but the job has clients instead
+// of the destinations that are expensive to read.
+var modes = []string{"long", "invocations", "cluster", "clients"}
+
+// deployment runs a rig's job in one of the modes, and kills it at random.
 type deployment struct {
 	*mirrorRig
 	mode      string
 	r         *rand.Rand
 	processes []*runtest.Process // the leader, and any workers
+
+	judge    *harm.Judge // of the source; only random histories have one
+	restarts int         // events that may cost a new stream of the log, although the term continues
 }
 
 func newDeployment(rig *mirrorRig, seed uint64, mode string) *deployment {
@@ -27,7 +35,7 @@ func newDeployment(rig *mirrorRig, seed uint64, mode string) *deployment {
 
 func (m *deployment) start() {
 	switch m.mode {
-	case "long":
+	case "long", "clients":
 		m.processes = []*runtest.Process{m.background(run.Run)}
 	case "invocations":
 		m.processes = []*runtest.Process{m.background(run.Invoke)}
@@ -57,6 +65,7 @@ func (m *deployment) disturb() {
 	}
 	i := m.r.IntN(len(m.processes))
 	m.processes[i].Kill()
+	m.restarts++
 	switch {
 	case m.mode != "cluster":
 		m.start()
@@ -85,6 +94,13 @@ func (m *deployment) converge(difference func() string) {
 		m.start()
 	}
 	m.await(difference, m.processes...)
+}
+
+// expectNoHarm ends the measurements of the source, and checks them.
+func (m *deployment) expectNoHarm() {
+	for _, violation := range m.judge.Verdict(m.restarts + int(m.Manifest().Term)) {
+		m.T.Error(violation)
+	}
 }
 
 // lakeIsIdle reports whether the mirror to Iceberg has no copy in progress and no output waiting.

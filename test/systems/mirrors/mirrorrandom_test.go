@@ -14,6 +14,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/sabot-stream/sabot/internal/testutil/harm"
 	"github.com/sabot-stream/sabot/internal/testutil/runtest"
 	"github.com/sabot-stream/sabot/internal/testutil/servertest"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
@@ -25,24 +26,28 @@ var (
 	mirrorRounds    = flag.Int("mirror-rounds", 0, "number of rounds of migrations in each; 0 lets the tier choose")
 )
 
-func roundsOfMigrations() int { return cmp.Or(*mirrorRounds, tier.Scale(2, 3)) }
+func (m *deployment) rounds() int {
+	if m.mode == "clients" { // These histories must be cheap enough to play a hundred.
+		return cmp.Or(*mirrorRounds, 1)
+	}
+	return cmp.Or(*mirrorRounds, tier.Scale(2, 3))
+}
 
 // Two mirrors, to PostgreSQL and to Iceberg, follow random migrations that run while the job does and while it
 // is down. Meanwhile, transfers between accounts never fail, and neither a copy nor a view of them ever shows a
-// wrong total.
+// wrong total. The job does no harm to its source, as package harm judges it.
 func TestMirrorsThroughRandomMigrations(t *testing.T) {
 	tier.Integration(t)
 	t.Parallel()
-	server := servertest.StartPostgres(t)
 	for i := range uint64(*mirrorHistories) {
 		seed := uint64(*runtest.FirstSeed) + i
-		for _, mode := range []string{"long", "invocations", "cluster"} {
+		for _, mode := range modes {
 			t.Run(fmt.Sprint("history ", seed, " ", mode), func(t *testing.T) {
-				if mode != "cluster" {
+				if mode != "cluster" && mode != "clients" {
 					tier.Full(t)
 				}
 				t.Parallel()
-				newMirrorTrial(t, server, seed, mode).play()
+				newMirrorTrial(t, seed, mode).play()
 			})
 		}
 	}
@@ -52,26 +57,57 @@ func TestMirrorsThroughRandomMigrations(t *testing.T) {
 type mirrorTrial struct {
 	*deployment
 	migrations captured.Migrations
-	lake       string
+	lake       string   // empty in the mode clients
+	clients    *clients // nil in the other modes
 }
 
 const bankTotal = "20000"
 
-func newMirrorTrial(t *testing.T, server *servertest.Postgres, seed uint64, mode string) *mirrorTrial {
-	m := &mirrorTrial{deployment: newDeployment(newMirrorRig(t, server), seed, mode), lake: t.TempDir()}
+func newMirrorTrial(t *testing.T, seed uint64, mode string) *mirrorTrial {
+	server := servertest.StartPostgres(t)
+	m := &mirrorTrial{deployment: newDeployment(newMirrorRig(t, server), seed, mode)}
+	m.url = asJob(m.from.URL)
 	m.migrations = captured.Migrations{Rand: m.r, Query: m.from.Rows}
 	m.from.Exec("create schema bank", "create table bank.accounts (id int primary key, balance int)",
 		"insert into bank.accounts select i, 100 from generate_series(1, 200) i")
 	m.more = fmt.Sprintf(`
-		create mirror lake from (%[1]s) to (connector = 'iceberg', url = '%[2]s/{schema}/{table}', roll_age = '200ms')
-			with (tables = array['app.*'], discover_every = '1s');
-		create mirror bank from (%[1]s) to (connector = 'postgres', url = '%[3]s', table = '{schema}.{table}')
+		create mirror bank from (%[1]s) to (connector = 'postgres', url = '%[2]s', table = '{schema}.{table}')
 			with (tables = array['bank.*']);
-		create table total (primary key (total)) with (connector = 'postgres', url = '%[3]s', table = 'total', create = true);
-		insert into total select sum(balance) total from bank.accounts having count(*) > 0`, m.source(), m.lake, m.to.URL)
+		create table total (primary key (total)) with (connector = 'postgres', url = '%[2]s', table = 'total',
+			create = true);
+		insert into total select sum(balance) total from bank.accounts having count(*) > 0`, m.source(), m.to.URL)
+	if mode == "clients" {
+		m.addClients()
+	} else {
+		m.lake = t.TempDir()
+		m.more += fmt.Sprintf(`; create mirror lake from (%s)
+			to (connector = 'iceberg', url = '%s/{schema}/{table}', roll_age = '200ms')
+			with (tables = array['app.*'], discover_every = '1s')`, m.source(), m.lake)
+	}
 	m.Opt.Checkpoint, m.Opt.Lanes = 200*time.Millisecond, 1+m.r.IntN(2)
 	m.Opt.Rate = []int{0, 2000}[m.r.IntN(2)] // small chunks split copies and transactions
+	limits := harm.DefaultLimits
+	if seed%4 == 3 {
+		// There is no standby, so commits must not wait for one. The server still shows whom it
+		// would choose.
+		m.from.Exec("alter system set synchronous_commit = local", "alter system set synchronous_standby_names = '*'",
+			"select pg_reload_conf()")
+		limits.ReadFactor += 2 // To advance the slot, the server decodes the log again, and the job needs a new stream.
+	}
+	m.judge = harm.WatchPostgres(t, server, m.from, limits)
 	return m
+}
+
+func (m *mirrorTrial) addClients() {
+	m.from.Exec("create schema side", fmt.Sprintf(`create table side.big (id int primary key, n int, filler text);
+		insert into side.big select i, i, repeat('x', 2100) from generate_series(1, %d) i`, bigRows))
+	m.clients = &clients{source: m.source(), schema: "side", write: m.from.Transact, migrations: []string{
+		"alter table {t} add {new} int",
+		"alter table {t} alter n set default 1",
+		"create index concurrently {new} on {t} (id)",
+		"vacuum full {t}",
+	}}
+	m.clients.addTo(m.deployment)
 }
 
 func (m *mirrorTrial) play() {
@@ -82,7 +118,7 @@ func (m *mirrorTrial) play() {
 	m.converge(m.difference)
 	stop := m.transfer()
 	defer stop()
-	for range roundsOfMigrations() {
+	for left := m.rounds(); left > 0; left-- {
 		if m.r.IntN(3) == 0 {
 			m.T.Log("the job is down")
 			m.kill()
@@ -90,12 +126,16 @@ func (m *mirrorTrial) play() {
 		for range 2 + m.r.IntN(4) {
 			m.exec(m.migrations.Next())
 			m.exec(m.migrations.Writes())
+			m.vacuum()
+			m.restarts++
 			m.disturb()
 		}
 		if m.r.IntN(2) == 0 {
 			m.exec(fmt.Sprintf("alter table bank.accounts add c%d float default random()", m.r.Uint32()))
+			m.restarts++
 		}
 		m.converge(m.difference)
+		m.clients.act(left)
 	}
 	stop()
 	m.converge(m.difference)
@@ -103,6 +143,12 @@ func (m *mirrorTrial) play() {
 		m.processes = nil // the last one has ended
 	}
 	m.await(func() string { return m.differs("bank.accounts") }, m.processes...)
+	m.expectNoHarm()
+}
+
+func (m *mirrorTrial) vacuum() {
+	tables := append(m.migrations.Tables(), "bank.accounts")
+	m.exec([]string{"vacuum ", "vacuum analyze ", "vacuum freeze "}[m.r.IntN(3)] + tables[m.r.IntN(len(tables))])
 }
 
 func (m *mirrorTrial) exec(sql string) {
@@ -169,6 +215,9 @@ func (m *mirrorTrial) difference() string {
 		if d := m.differs(table); d != "" {
 			return d
 		}
+	}
+	if m.lake == "" {
+		return ""
 	}
 	if !m.lakeIsIdle() { // its readers take seconds to start
 		return "the lake has changes to publish"

@@ -2,6 +2,7 @@ package mirrors
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -34,9 +35,10 @@ type mirrorRig struct {
 	more     string               // further statements
 	sessions *session.DB          // for ask, which opens its own if this is nil
 
+	url string // with which the job connects to its source; empty: that of from
+
 	// Only newRigOn sets these fields, which describe the source.
 	server  string // postgres, mysql or mariadb
-	url     string
 	schema  string
 	connect func() func(...string) // returns a function that executes statements in a new session
 	exec    func(...string)
@@ -64,7 +66,7 @@ func newMirrorRig(t *testing.T, server *servertest.Postgres) *mirrorRig {
 }
 
 func (r *mirrorRig) source() string {
-	return fmt.Sprintf("connector = 'postgres', url = '%s', create = true", r.from.URL)
+	return fmt.Sprintf("connector = 'postgres', url = '%s', create = true", cmp.Or(r.url, r.from.URL))
 }
 
 // tryRun runs the job until it is idle.

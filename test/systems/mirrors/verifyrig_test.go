@@ -39,19 +39,25 @@ func TestMain(m *testing.M) {
 // newRigOn returns a rig whose source is on a shared server of the given kind. The mirror shop
 // copies the tables to the schema app of the destination.
 func newRigOn(t testing.TB, server string) *mirrorRig {
-	postgres := sharedPostgres.Get(t)
-	r := &mirrorRig{to: postgres.Database(t), server: server}
-	if server == "postgres" {
-		r.from = postgres.Database(t)
-		t.Cleanup(r.from.DropSlots)
-		r.url, r.schema = r.from.URL, "public"
-		r.connect = func() func(...string) { return r.from.For(t).Exec }
-	} else {
-		shared := sharedServers[server].Get(t)
-		db := shared.Database(t)
-		r.url, r.schema = db.URL, db.Name
-		r.connect = func() func(...string) { return shared.Session(t, db.Name).Exec }
+	if server != "postgres" {
+		return newMySQLRig(t, server, sharedServers[server].Get(t).Database(t))
 	}
+	r := &mirrorRig{from: sharedPostgres.Get(t).Database(t), server: server}
+	t.Cleanup(r.from.DropSlots)
+	r.url, r.schema = r.from.URL, "public"
+	r.connect = func() func(...string) { return r.from.For(t).Exec }
+	return r.withDestination(t)
+}
+
+// newMySQLRig is like newRigOn for a given database.
+func newMySQLRig(t testing.TB, server string, db *mysqltest.Session) *mirrorRig {
+	r := &mirrorRig{server: server, url: db.URL, schema: db.Name}
+	r.connect = func() func(...string) { return db.Server.Session(t, db.Name).Exec }
+	return r.withDestination(t)
+}
+
+func (r *mirrorRig) withDestination(t testing.TB) *mirrorRig {
+	r.to = sharedPostgres.Get(t).Database(t)
 	r.exec = r.connect()
 	r.define(t, func() string {
 		return r.mirror("shop", fmt.Sprintf("connector = 'postgres', url = '%s', table = 'app.{table}'", r.to.URL))
