@@ -4,7 +4,9 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/jackc/pgx/v5/pgconn"
@@ -115,6 +117,23 @@ func TestErrorKinds(t *testing.T) {
 		}
 		if got := sabot.KindOf(markTransient(connectError("db", c.err))); got != c.connect {
 			t.Errorf("%v at login has the kind %v, want %v", c.err, got, c.connect)
+		}
+	}
+}
+
+func TestMoveBehindTheSameURLNamesTheFormerSlot(t *testing.T) {
+	t.Parallel()
+	m := newMirrorRig(t, server.Get(t), users)
+	f := m.connectedFeed()
+	var logged strings.Builder
+	f.log = slog.New(slog.NewTextHandler(&logged, nil))
+	m.Exec(dropSlot(f.slot))
+	for _, hasMoved := range []bool{false, true} {
+		if hasMoved {
+			f.history.Started = "another server"
+		}
+		if err := f.checkSlot(t.Context()); err == nil || strings.Contains(logged.String(), dropSlot(f.slot)) != hasMoved {
+			t.Errorf("with hasMoved = %v, the error is %v, and the log has %q", hasMoved, err, &logged)
 		}
 	}
 }

@@ -76,6 +76,10 @@ func (f *feed) checkSlot(ctx context.Context) error {
 	}
 	v := f.history.judge(f.lsn, f.until, logState{f.server, slot.confirmed, end, checksum(f.publications(true))})
 	ahead := slot.confirmed > f.lsn
+	if !slot.exists && f.history.Started != f.server.Started { // The URL may be the same, and lead elsewhere.
+		f.log.Warn("the server lacks the job's replication slot; if the job has read another server before, that one "+
+			"may still retain its log for the slot", "slot", f.slot, "remedy there", dropSlot(f.slot))
+	}
 	switch {
 	case v.outcome == diverges && (!ahead || f.history.Database != f.server.Database):
 		return f.skipGap(ctx, connectors.Diverged, v.why)
