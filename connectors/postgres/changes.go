@@ -253,24 +253,27 @@ func (s *logStream) appendChange(ctx context.Context, t *capture, kind byte) err
 	// rows may lie on different sides of the snapshot's progress, so each is checked separately.
 	differs := func(k int) bool { return !bytes.Equal(c.old.values[k], c.new.values[k]) }
 	moved := kind == updateMessage && c.hasOld && (len(t.keyAt) == 0 || slices.ContainsFunc(t.keyAt, differs))
-	if (kind == deleteMessage || moved) && t.copied(&c.old) {
-		s.appendLogged(t, connectors.OpDelete, &c.old)
-	}
-	if kind == deleteMessage || !t.copied(&c.new) {
-		return nil
-	}
 	op := connectors.OpInsert
 	if kind == updateMessage && !moved {
 		op = connectors.OpUpdate
 	}
-	row, err := s.detoast(ctx, t, op)
-	if row == nil {
-		return err
+	// These calls may deliver the rows so far and end the stream, so they must precede both appends.
+	var row *tuple
+	if kind != deleteMessage && t.copied(&c.new) {
+		var err error
+		if row, err = s.detoast(ctx, t, op); row != nil {
+			err = s.checkLabels(ctx, t, row)
+		}
+		if err != nil {
+			return err
+		}
 	}
-	if err := s.checkLabels(ctx, t, row); err != nil {
-		return err
+	if (kind == deleteMessage || moved) && t.copied(&c.old) {
+		s.appendLogged(t, connectors.OpDelete, &c.old)
 	}
-	s.appendLogged(t, op, row)
+	if row != nil {
+		s.appendLogged(t, op, row)
+	}
 	return nil
 }
 

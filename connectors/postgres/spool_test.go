@@ -130,3 +130,26 @@ func TestRandomChangesDuringACopyWithoutAKey(t *testing.T) {
 		})
 	}
 }
+
+// An update of a row without a key is a delete and an insert. If the stream ended between the two, it would
+// repeat the delete, and remove a duplicate of the row.
+func TestUpdateWithoutAKeyIsNeverHalfDelivered(t *testing.T) {
+	t.Parallel()
+	m := newMirrorRig(t, server.Get(t), "create type mood as enum ('sad')",
+		"create table t (n int, mood mood); alter table t replica identity full",
+		"insert into t values (1, 'sad'), (1, 'sad')",
+		"create table other (id int primary key, n int); insert into other values (1, 1)",
+		"create table third (id int primary key, n int)", "create table filler (id int primary key)")
+	m.maxRows = 2
+	m.expect()
+	m.Exec("insert into t values (2, 'sad')")
+	m.expect()
+	// The reader waits for the rig, so it does not see the DDL early. The first change of third makes it
+	// verify that table, and the new label then makes it verify all tables.
+	m.Exec("insert into filler select generate_series(1, 100)")
+	tier.Wait(t, "a full queue", func() bool { return len(m.reader.(*reader).feed.out) == queueDepth })
+	m.Exec("alter type mood add value 'ok'", "insert into third values (1, 1)",
+		"update t set mood = 'ok' where ctid = (select min(ctid) from t)",
+		"alter table other alter n type int using -n")
+	m.expect()
+}
