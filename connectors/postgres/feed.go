@@ -323,8 +323,8 @@ func (f *feed) noteAnswer(ctx context.Context) {
 func (f *feed) hasDeliveredLog() bool { return !f.partial && (f.hasHeartbeat || !f.needsTimes) }
 
 // deliver queues chunks for the reader. Without chunks, it only updates the reader's lag. Under
-// backpressure it keeps the replication connection alive.
-func (f *feed) deliver(ctx context.Context, chunks []connectors.Chunk) (err error) {
+// backpressure it keeps the replication connection alive. It fails only if ctx ends.
+func (f *feed) deliver(ctx context.Context, chunks []connectors.Chunk) error {
 	d := delivery{chunks: chunks, inTransaction: f.partial, since: f.since}
 	if f.hasDeliveredLog() && !f.copying() {
 		d.read = f.lsn
@@ -333,7 +333,7 @@ func (f *feed) deliver(ctx context.Context, chunks []connectors.Chunk) (err erro
 	if len(f.out) == cap(f.out) { // nobody listens to the server until the lane reads again
 		f.expires.Store(nil)
 	}
-	for err == nil {
+	for {
 		keepalive := wall.NewTimer(statusInterval)
 		select {
 		case f.out <- d:
@@ -345,11 +345,10 @@ func (f *feed) deliver(ctx context.Context, chunks []connectors.Chunk) (err erro
 			return nil
 		case <-ctx.Done():
 			keepalive.Stop()
-			err = ctx.Err()
+			d.release()
+			return ctx.Err()
 		case <-keepalive.C:
-			err = f.keepAlive(ctx)
+			f.keepAlive(ctx)
 		}
 	}
-	d.release()
-	return err
 }

@@ -21,7 +21,7 @@ type logConn struct {
 	relations   map[uint32]relation // the last description of each table, by OID
 	partitioned map[uint32]bool     // the OIDs of the partitions that it has described, and of their tables
 
-	isAbandoned bool // the feed has closed it, because the server was trying to
+	isAbandoned bool // keepAlive has closed it
 
 	unread []byte // a message that has been received, but belongs after the end of the stream
 }
@@ -75,17 +75,17 @@ func (c *logConn) isEnding(ctx context.Context, db *pgx.Conn) bool {
 	return isEnding || err != nil
 }
 
-// keepAlive is called periodically while the stream waits for the job.
-func (f *feed) keepAlive(ctx context.Context) error {
-	switch c := f.stream; {
-	case c == nil, c.isAbandoned:
-		return nil
-	case c.isEnding(ctx, f.queries):
+// keepAlive is called periodically while a delivery waits for the job. A failure ends the stream, but not the
+// delivery, whose writes to the reader's state have been sealed and cannot be undone.
+func (f *feed) keepAlive(ctx context.Context) {
+	c := f.stream
+	if c == nil || c.isAbandoned {
+		return
+	}
+	if c.isEnding(ctx, f.queries) || f.sendStatus(ctx) != nil {
 		c.isAbandoned = true
 		_ = c.Close(ctx) // The server reads nothing more.
-		return nil
 	}
-	return f.sendStatus(ctx)
 }
 
 // maxPause bounds the life of a paused connection, which occupies one of the server's max_wal_senders.

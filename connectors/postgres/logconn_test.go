@@ -213,3 +213,20 @@ func TestStalledStreamDoesNotHoldUpTheServer(t *testing.T) {
 		})
 	}
 }
+
+// The writes to the reader's state cannot be undone once their chunk waits for the job.
+func TestStreamThatEndsUnderBackpressureKeepsItsChunk(t *testing.T) {
+	t.Parallel()
+	m := newMirrorRig(t, server.Get(t), "create table t as select generate_series(1, 500) n",
+		"alter table t replica identity full")
+	m.maxRows = 10
+	m.expect()
+	m.Exec("delete from t where n <= 400")
+	tier.Wait(t, "a full queue", func() bool { return len(m.reader.(*reader).feed.out) == queueDepth })
+	m.Exec("select pg_terminate_backend(active_pid) from pg_replication_slots where database = current_database()")
+	time.Sleep(4 * statusInterval) // Nothing shows that a status has failed. Too short a time only weakens the test.
+	m.expect()
+	if n := m.table("t").copies; n > 0 {
+		t.Errorf("the table has been copied again %d times", n)
+	}
+}
