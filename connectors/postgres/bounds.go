@@ -180,7 +180,7 @@ func (f *feed) widenRepair(ctx context.Context, t *capture) error {
 	wide := *t.at.Repair
 	wide.IsWide = true
 	t.at.beginRepair(&wide)
-	return f.restart(ctx)
+	return cmp.Or(f.flush(ctx), errCopyDue)
 }
 
 // deleteByBounds delivers a delete for each row that the job has, and that the bounds of a repair cover.

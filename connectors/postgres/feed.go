@@ -30,6 +30,9 @@ var process = "sabot " + wall.Random(8)
 // errRestart makes a feed start over from its delivered positions, without a delay.
 var errRestart = errors.New("restart the feed")
 
+// errCopyDue is an errRestart whose only purpose is to begin a copy. The log could continue without it.
+var errCopyDue = fmt.Errorf("%w for a copy", errRestart)
+
 const (
 	defaultRows   = 8192
 	maxChunkBytes = 1 << 20

@@ -3,6 +3,7 @@ package postgres
 import (
 	"context"
 	"encoding/binary"
+	"errors"
 	"slices"
 
 	"github.com/sabot-stream/sabot/connectors"
@@ -16,7 +17,7 @@ import (
 // The spool is in the reader's state, so it needs neither memory nor a disk. But it is of no use without
 // the snapshot, so it ends with the session. The truncation that begins the next copy clears it.
 
-// spool has the logged rows of a table since the snapshot of its copy.
+// spool holds the logged changes of a table since the snapshot of its copy.
 type spool struct {
 	// queue has changes with one value: the index of a layout as its number, and a tuple as its text.
 	queue   ledger.Ledger
@@ -54,7 +55,13 @@ func (f *feed) spoolLog(ctx context.Context, t *capture, turn *copyTurn) error {
 			Yield:  func(context.Context) error { return nil }}}
 		t.spool.queue.Init()
 	}
-	return f.follow(ctx, nil, func() bool { return true })
+	for {
+		// The new copy of another table must wait. If it ended this session, this copy might never finish.
+		err := f.follow(ctx, nil, func() bool { return true })
+		if !errors.Is(err, errCopyDue) || t.at.awaitsTruncation() {
+			return err
+		}
+	}
 }
 
 // spoolRow adds an insert or a delete to the spool of a table.

@@ -153,3 +153,21 @@ func TestUpdateWithoutAKeyIsNeverHalfDelivered(t *testing.T) {
 		"alter table other alter n type int using -n")
 	m.expect()
 }
+
+// A table that needs a new copy every hour must not keep a longer copy from ever ending.
+func TestCopyWithoutAKeyOutlastsTheNewCopyOfAnother(t *testing.T) {
+	t.Parallel()
+	m := newMirrorRig(t, server.Get(t), "create table beat (id int primary key)",
+		"create table other (id int primary key, n int); insert into other values (1, 1)", keylessTable)
+	m.comparesOnly, m.maxRows = []string{"id", "n"}, 2
+	m.stall("big")
+	m.Exec("delete from big where n = 1; alter table other alter n type int using -n; delete from big where n = 2")
+	m.probe(20 * time.Millisecond)
+	if !m.table("big").copying() {
+		t.Fatal("the copy has ended before the log has had a turn")
+	}
+	m.expect()
+	if n := m.table("big").copies; n > 0 {
+		t.Errorf("the copy has started over %d times", n)
+	}
+}

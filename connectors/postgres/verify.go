@@ -119,7 +119,7 @@ func (f *feed) verify(ctx context.Context, db *pgx.Conn, tables []*capture) erro
 		copies = true
 	}
 	if copies {
-		return f.restart(ctx)
+		return cmp.Or(f.flush(ctx), errCopyDue)
 	}
 	return nil
 }
@@ -398,12 +398,12 @@ func (t *capture) maySkipChanges() bool {
 }
 
 // resnapshot schedules a new snapshot if the table may skip changes. It always returns an error,
-// which is errRestart on success.
+// which is errCopyDue on success.
 func (f *feed) resnapshot(ctx context.Context, t *capture, why string) error {
 	if err := f.scheduleCopy(t, why); err != nil {
 		return err
 	}
-	return f.restart(ctx)
+	return cmp.Or(f.flush(ctx), errCopyDue)
 }
 
 // scheduleCopy is resnapshot without the restart.
