@@ -189,8 +189,16 @@ func (f *feed) copyRows(ctx context.Context, db *pgx.Conn, tables []*capture, tu
 // log has passed the snapshot.
 func (f *feed) takeRanges(ctx context.Context, c *copier, tables []*capture, turn *copyTurn) (*capture, error) {
 	var r *keyRange
-	defer func() { c.stop(r) }()
+	defer func() {
+		f.endSnapshot = nil
+		c.stop(r)
+	}()
 	for _, t := range tables {
+		f.endSnapshot = func() {
+			if len(t.order) > 0 { // Without a key, the copy would start over.
+				c.session.cancel(errStalled)
+			}
+		}
 		for t.at.Copying {
 			select {
 			case r = <-c.ranges:
@@ -206,10 +214,7 @@ func (f *feed) takeRanges(ctx context.Context, c *copier, tables []*capture, tur
 					b.release()
 					return t, f.restart(ctx)
 				}
-				endWait := c.limitStall(t)
-				err := f.takeBlock(ctx, t, b)
-				endWait()
-				if err != nil {
+				if err := f.takeBlock(ctx, t, b); err != nil {
 					return t, err
 				}
 				if err := f.yield(ctx, t, b.rows, turn); err != nil {

@@ -75,6 +75,8 @@ type feed struct {
 	stream      *logConn                      // for the log; nil while it is not being read
 	paused      *pausedStream                 // may be nil; it outlives a session that ends with errRestart
 	renewal     *renewal                      // likewise
+	endSnapshot func()                        // gives up the snapshot of the current copy; may be nil
+	maxStall    time.Duration                 // tests shorten it
 
 	confirmation confirmation
 
@@ -102,6 +104,7 @@ func newFeed(req connectors.LogRequest) *feed {
 		since:   wall.Now(),
 
 		patience: minPatience,
+		maxStall: maxStall,
 	}
 	for _, t := range tables {
 		f.tables = append(f.tables, newCapture(t, req.Env))
@@ -336,7 +339,7 @@ func (f *feed) deliver(ctx context.Context, chunks []connectors.Chunk) error {
 	if len(f.out) == cap(f.out) { // nobody listens to the server until the lane reads again
 		f.expires.Store(nil)
 	}
-	for {
+	for began := wall.Now(); ; {
 		keepalive := wall.NewTimer(statusInterval)
 		select {
 		case f.out <- d:
@@ -352,6 +355,9 @@ func (f *feed) deliver(ctx context.Context, chunks []connectors.Chunk) error {
 			return ctx.Err()
 		case <-keepalive.C:
 			f.keepAlive(ctx)
+			if wall.Now().Sub(began) >= f.maxStall {
+				f.giveUpSnapshots()
+			}
 		}
 	}
 }

@@ -222,7 +222,7 @@ func TestStreamThatEndsUnderBackpressureKeepsItsChunk(t *testing.T) {
 	m.maxRows = 10
 	m.expect()
 	m.Exec("delete from t where n <= 400")
-	tier.Wait(t, "a full queue", func() bool { return len(m.reader.(*reader).feed.out) == queueDepth })
+	m.awaitFullQueue()
 	m.Exec("select pg_terminate_backend(active_pid) from pg_replication_slots where database = current_database()")
 	time.Sleep(4 * statusInterval) // Nothing shows that a status has failed. Too short a time only weakens the test.
 	m.expect()

@@ -9,29 +9,30 @@ import (
 	"github.com/jackc/pgx/v5"
 )
 
-// While a copy stays in one snapshot, the slot retains all later log, and no vacuum can remove a dead
-// row. A copy that takes turns gives up its snapshot, and then waits for the next one. That wait lasts as
-// long as the oldest open transaction, and on a standby until the primary logs its transactions. It is
-// only worthwhile on a primary, and if complete tables advance meanwhile.
+// While a copy stays in one snapshot, the slot retains all later log, and no vacuum can remove the rows
+// that have been deleted since. A copy with a key therefore moves on to newer snapshots, in one of two ways:
 //
-// Any other copy renews its snapshot instead: it continues until the next one exists.
+//   - If it takes turns with the log, it gives up its snapshot, and then waits for the next one. That wait
+//     lasts until the open transactions have ended, and on a standby until the primary logs them. It is
+//     worthwhile only on a primary, and only if complete tables advance meanwhile.
+//   - Otherwise it renews its snapshot: it continues in the old one until the next one exists.
 
 const (
-	// minRenewal is the shortest life of such a snapshot.
+	// minRenewal is the least time between two renewals.
 	minRenewal = 5 * time.Second
-	// maxStall is how long a copy that can resume keeps its snapshot while the job takes no rows.
+	// maxStall is how long a copy that can resume keeps its snapshots while the job takes no rows.
 	maxStall = 30 * time.Second
 )
 
 // errStalled ends a copy after maxStall.
 var errStalled = errors.New("the job has taken no rows for a long time")
 
-// limitStall makes the copier give up its snapshot after maxStall, unless end is called first.
-func (c *copier) limitStall(t *capture) (end func() bool) {
-	if len(t.order) == 0 { // The copy would start over.
-		return func() bool { return true }
+// giveUpSnapshots is called while a delivery has waited for maxStall.
+func (f *feed) giveUpSnapshots() {
+	f.dropRenewal()
+	if f.endSnapshot != nil {
+		f.endSnapshot()
 	}
-	return time.AfterFunc(maxStall, func() { c.session.cancel(errStalled) }).Stop
 }
 
 // renewal is the next snapshot of a copy.
@@ -42,7 +43,7 @@ type renewal struct {
 	cancel context.CancelFunc
 }
 
-// isRenewed reports whether the next snapshot exists. If that is due, it starts to take it.
+// isRenewed reports whether the next snapshot exists. If a renewal is due, it starts one.
 func (f *feed) isRenewed(ctx context.Context, turn *copyTurn) bool {
 	now := wall.Now()
 	if r := f.renewal; r != nil {

@@ -76,16 +76,50 @@ func TestSlotOfAStandbyFollowsACopy(t *testing.T) {
 }
 
 // A job that takes no rows, as while its sink is down, must not keep a vacuum from removing dead rows.
-func TestStalledCopyGivesUpItsSnapshot(t *testing.T) {
-	tier.Full(t) // It waits for maxStall.
+func TestStalledCopyGivesUpItsSnapshots(t *testing.T) {
 	t.Parallel()
-	m := newMirrorRig(t, server.Get(t), bigTable)
-	m.maxRows = 10
-	m.stall("big")
-	tier.Wait(t, "the snapshot to end", func() bool {
-		return m.Int(`select count(*) from pg_stat_activity where datname = current_database()
-			and application_name like 'sabot%' and xact_start is not null`) == 0
-	})
-	m.Exec("update big set v = 1 where id % 1000 = 1")
-	m.expect()
+	for name, prepare := range map[string]func(*mirrorRig){
+		"amid its rows": func(m *mirrorRig) {},
+		"amid the log before its snapshot": func(m *mirrorRig) {
+			m.stop()
+			m.Exec("insert into big select -i, 0 from generate_series(1, 500) i")
+			m.start()
+			m.reader.(*reader).feed.maxStall = statusInterval
+			if _, err := m.step(); err != nil {
+				m.t.Fatal(err)
+			}
+		},
+		"during a renewal": func(m *mirrorRig) {
+			open := m.For(m.t)
+			open.Exec("begin; select txid_current()")
+			m.copyUntil(m.Database, "the next snapshot has begun", func() bool {
+				return m.Int("select count(*) from pg_replication_slots where temporary") > 0
+			})
+			m.awaitFullQueue()
+			open.Exec("commit")
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			m := newMirrorRig(t, servertest.StartPostgres(t), bigTable)
+			m.maxRows = 10
+			m.start()
+			m.reader.(*reader).feed.maxStall = 3 * statusInterval
+			m.stall("big")
+			prepare(m)
+			m.awaitFullQueue()
+			tier.Wait(t, "the snapshots to end", func() bool {
+				return m.Int(`select count(*) from pg_stat_activity where backend_type = 'client backend'
+					and application_name like 'sabot%' and xact_start is not null`) == 0
+			})
+			m.Exec("update big set v = 1 where id % 1000 = 1")
+			m.expect()
+		})
+	}
+}
+
+// awaitFullQueue waits until the reader has no room for further deliveries.
+func (m *mirrorRig) awaitFullQueue() {
+	m.t.Helper()
+	tier.Wait(m.t, "a full queue", func() bool { return len(m.reader.(*reader).feed.out) == queueDepth })
 }

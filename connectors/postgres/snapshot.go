@@ -150,6 +150,7 @@ func (f *feed) followToSnapshot(ctx context.Context, db *pgx.Conn, p *pendingSna
 			err = lost
 		}
 	}()
+	stopWaiting := func() {}
 	if p.at == 0 {
 		if p.through, err = f.serverTime(ctx, f.queries); err != nil {
 			return err
@@ -161,11 +162,19 @@ func (f *feed) followToSnapshot(ctx context.Context, db *pgx.Conn, p *pendingSna
 				p.held, _ = holdSnapshot(ctx, db)
 			}
 		}()
-		defer func() {
+		stopWaiting = func() {
 			cancel()
 			<-p.done
-		}()
+		}
+		defer stopWaiting()
 	}
+	f.endSnapshot = func() {
+		stopWaiting()
+		_ = p.held.resume() // The snapshot is given up either way.
+		closeNow(db)
+		p.err = errRestart
+	}
+	defer func() { f.endSnapshot = nil }()
 	p.await(f.patience)
 	isLate, streamed := !p.isReady, wall.Now()
 	if p.isReady && p.err != nil {
@@ -183,7 +192,10 @@ func (f *feed) followToSnapshot(ctx context.Context, db *pgx.Conn, p *pendingSna
 		}
 	}
 	f.through, f.hasHeartbeat = max(f.through, p.through), true
-	return f.flush(ctx)
+	if err := f.flush(ctx); err != nil {
+		return err
+	}
+	return p.err // The snapshot may have been given up meanwhile.
 }
 
 // limit is called before the stream advances to an LSN. It returns the LSN of the snapshot at which

@@ -147,7 +147,7 @@ func TestUpdateWithoutAKeyIsNeverHalfDelivered(t *testing.T) {
 	// The reader waits for the rig, so it does not see the DDL early. The first change of third makes it
 	// verify that table, and the new label then makes it verify all tables.
 	m.Exec("insert into filler select generate_series(1, 100)")
-	tier.Wait(t, "a full queue", func() bool { return len(m.reader.(*reader).feed.out) == queueDepth })
+	m.awaitFullQueue()
 	m.Exec("alter type mood add value 'ok'", "insert into third values (1, 1)",
 		"update t set mood = 'ok' where ctid = (select min(ctid) from t)",
 		"alter table other alter n type int using -n")
