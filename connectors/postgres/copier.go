@@ -177,6 +177,7 @@ func (c *copier) hasUnclaimed() bool {
 // work reads ranges until there are no more, or one fails.
 func (c *copier) work(ctx context.Context, db *pgx.Conn) {
 	c.session.watch(db.PgConn().PID())
+	defer c.session.unwatch(db.PgConn().PID())
 	var table *tableCopy
 	var t *capture
 	for {

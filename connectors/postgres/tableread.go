@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -101,6 +102,14 @@ func (s *readSession) watch(pid uint32) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.pids = append(s.pids, int32(pid))
+}
+
+// unwatch removes a reader that ends before the session. Its connection may get another borrower, and its
+// PID another process.
+func (s *readSession) unwatch(pid uint32) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.pids = slices.DeleteFunc(slices.Clone(s.pids), func(p int32) bool { return p == int32(pid) })
 }
 
 // checkBlocking returns errBlocking if another session has waited long for a lock of a reader or the observer.

@@ -3,6 +3,7 @@ package postgres
 import (
 	"context"
 	"errors"
+	"fmt"
 	"strings"
 	"sync"
 	"testing"
@@ -205,4 +206,28 @@ func TestHeldSnapshotsGiveWayToAnIndex(t *testing.T) {
 			t.Errorf("the error is %v, want ErrGaveWay", err)
 		}
 	})
+}
+
+func TestCopyIgnoresTheLaterLocksOfAConnection(t *testing.T) {
+	t.Parallel()
+	db, ctx := server.Get(t).Database(t), t.Context()
+	db.Exec("create table t as select 1 n; create table other ()")
+	opened, err := openCurrent(ctx, connectors.OpenRequest{}, connectors.CapturedTable{
+		Source: Source{URL: db.URL, Table: "t"}, Schema: arrow.NewSchema(nil, nil)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer opened.Close()
+	r := opened.(*currentReader)
+	r.copier.running.Wait()
+
+	// The test stands in for the next borrower of the connection.
+	if _, err := r.db.Exec(ctx, "begin; table public.other"); err != nil {
+		t.Fatal(err)
+	}
+	db.Exec(fmt.Sprintf(`do $$ begin set local lock_timeout = %d; lock other;
+		exception when lock_not_available then end $$`, 4*maxBlocking.Milliseconds()))
+	if err := r.copier.cause(); err != nil {
+		t.Errorf("the copy has ended with %v", err)
+	}
 }
