@@ -31,7 +31,7 @@ type copyTurn struct {
 	hasFreeSlot bool // for the next snapshot
 
 	session  *readSession // of the copier
-	examined time.Time    // when isRenewed has last looked for new log
+	examined time.Time    // when isRenewed last looked for new log
 }
 
 // hasFreeSlot reports whether a copy can count on another snapshot. Temporary slots count as free, because

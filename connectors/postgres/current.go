@@ -167,7 +167,7 @@ func (f *feed) beginStatement(ctx context.Context, db *pgx.Conn, statement conne
 	return nil
 }
 
-// keyFilter has the values that a query needs for the leading columns of a table's key.
+// keyFilter holds the values that a query needs for the leading columns of a table's key.
 type keyFilter []keyValues
 
 type keyValues struct {

@@ -18,8 +18,9 @@ import (
 )
 
 // A new backend must load the catalog, which costs the server more than most of our queries. So the
-// connections of a process come from one pool for each database and kind of connection. Only these
-// are opened separately: replication connections, and the connections that diagnose a failure.
+// connections of a process come from one pool for each database and kind of connection. The exceptions
+// are replication connections, those that diagnose a failed connection, and those that keep state in their
+// session; see database.isExclusive.
 const (
 	// maxIdleTime covers the calls of one start, and leaves an idle job without pooled connections.
 	maxIdleTime = 2 * time.Second
@@ -30,7 +31,7 @@ const (
 	poolTimeout = time.Second
 )
 
-// connKind is the way in which the connections of a pool are set up.
+// connKind describes how the connections of a pool are set up.
 type connKind struct {
 	name   string
 	adjust func(*pgx.ConnConfig) // may be nil
@@ -104,7 +105,7 @@ func (d database) borrow(ctx context.Context, kind connKind) (*pgx.Conn, error) 
 	return db, nil
 }
 
-// borrowNew is borrow for a connection that has no other users, before or after.
+// borrowNew is like borrow, but opens a new connection, which release closes.
 func (d database) borrowNew(ctx context.Context, kind connKind) (*pgx.Conn, error) {
 	own, err := d.openPool(kind)
 	if err != nil {
@@ -168,7 +169,7 @@ func closeNow(db *pgx.Conn) {
 	release(db)
 }
 
-// closeGently says goodbye to the server, which otherwise logs an unexpected end.
+// closeGently sends a Terminate message first. Without one, the server logs an unexpected EOF.
 func closeGently(db *pgx.Conn) {
 	ctx, cancel := context.WithTimeout(context.Background(), poolTimeout)
 	defer cancel()

@@ -14,12 +14,12 @@ import (
 // has passed a changed row. The log still takes turns with such a copy, so that the slot and the other
 // tables advance. The changes of the table itself wait in a spool, and follow the last copied row.
 //
-// The spool is in the reader's state, so it needs neither memory nor a disk. But it is of no use without
+// The spool is stored in the reader's state, so its size is not limited by memory. It is useless without
 // the snapshot, so it ends with the session. The truncation that begins the next copy clears it.
 
 // spool holds the logged changes of a table since the snapshot of its copy.
 type spool struct {
-	// queue has changes with one value: the index of a layout as its number, and a tuple as its text.
+	// Each row in queue is one ledger.Value, whose Number indexes layouts, and whose Text encodes a tuple.
 	queue   ledger.Ledger
 	layouts [][]string // as in capture
 	through int64      // as in feed, when the spool began
@@ -32,7 +32,7 @@ func (t *capture) takesLog() bool { return t.at.follows() || t.spool != nil }
 // spoolLog lets the log advance to its end, while the copy of a table without a key pauses.
 func (f *feed) spoolLog(ctx context.Context, t *capture, turn *copyTurn) error {
 	defer func() { turn.firstBlock = wall.Now() }()
-	if t.State == nil { // Only the reader of a single table lacks one, and no job uses that.
+	if t.State == nil { // The caller commits no positions, so it is not a job.
 		return nil
 	}
 	// The copier must keep its observer, to give way to DDL meanwhile.

@@ -113,7 +113,8 @@ func (s *readSession) unwatch(pid uint32) {
 }
 
 // checkBlocking returns errBlocking if another session has waited long for a lock of a reader or the observer.
-// A session that waits only for the lock against rivals holds up no reads or writes, and may be another read.
+// It ignores a wait for SHARE UPDATE EXCLUSIVE, which holds up no reads or writes, and may come from another
+// readSession. It does count CREATE INDEX CONCURRENTLY on any table, which waits for the readers' snapshots.
 func (s *readSession) checkBlocking(ctx context.Context, observer beginner) error {
 	s.mu.Lock()
 	pids := s.pids
@@ -201,8 +202,8 @@ func (t tableRead) lock(ctx context.Context, db *pgconn.PgConn) error {
 	return err
 }
 
-// scan passes the rows of a query to visit. Their values are valid only during the call. It is a whole
-// session for one connection, which is in a transaction; see start.
+// scan runs one query in a readSession of its own, and passes the rows to visit. Their values are valid only
+// during the call. The connection db must be in a transaction, and is closed after an error.
 func (t tableRead) scan(ctx context.Context, observer, db *pgx.Conn, build func(admission) boundQuery,
 	visit func([][]byte) error) error {
 	s, ctx := startReading(ctx, observer)
