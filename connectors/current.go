@@ -1,6 +1,9 @@
 package connectors
 
-import "errors"
+import (
+	"context"
+	"errors"
+)
 
 // ErrGaveWay is wrapped by the error of a read that has ended because the database needed its table for
 // something else, such as a migration. The same read may succeed later.
@@ -20,7 +23,13 @@ type Current struct {
 	// Changelog is set if the input is a table of a database. Its schema is a [ChangeSchema] with
 	// the key that the database enforces. The query describes it, but never opens it.
 	Changelog Source
+	// Lock is set by a database whose snapshots do not cover migrations, such as a swap of two tables.
+	Lock LockFunc
 }
+
+// LockFunc protects a table from migrations until a statement ends; see OpenRequest.Statement. A statement that
+// names several such tables locks all of them before it opens a reader. A later call may fail.
+type LockFunc func(ctx context.Context, statement SharedClientFunc) error
 
 // CurrentEnd says how a one-off query finds the end of a source's current rows.
 type CurrentEnd uint8

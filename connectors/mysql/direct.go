@@ -21,6 +21,9 @@ import (
 //
 // The server cannot share a snapshot between connections, so the readers of one statement take turns on one
 // connection. If a reader needs it while another is unfinished, the other's remaining rows are kept in memory.
+//
+// A snapshot does not cover migrations. After RENAME TABLE or EXCHANGE PARTITION, it would show the earlier rows of
+// another table. So a statement locks all of its tables before its first query for rows takes the snapshot.
 
 // maxReadAheadBytes limits these rows for each reader.
 const maxReadAheadBytes = 64 << 20
@@ -36,7 +39,6 @@ type transaction struct {
 	settings *server.Settings
 	lookout  *server.Lookout
 	conn     *server.Reader
-	began    server.Moment
 
 	// queries is the parent of the readers' contexts, so that Close can end them.
 	queries    context.Context
@@ -46,7 +48,7 @@ type transaction struct {
 	active *directReader // whose query is running, or nil
 	first  *server.Table // nil until a reader has been opened
 	locked map[connectors.TableName]bool
-	// hasSnapshot is set by the first query for rows. The tables that were locked before it need no check.
+	// hasSnapshot is set by the first query for rows. No further table can be locked then.
 	hasSnapshot bool
 }
 
@@ -58,7 +60,7 @@ func beginTransaction(ctx context.Context, address server.Address, s *server.Set
 		return nil, err
 	}
 	x.queries, x.endQueries = context.WithCancel(context.WithoutCancel(ctx))
-	if x.began, err = x.conn.Begin(ctx); err != nil {
+	if err := x.conn.Begin(ctx); err != nil {
 		x.Close()
 		return nil, err
 	}
@@ -95,6 +97,42 @@ func (x *transaction) takeTurn(ctx context.Context, r *directReader) error {
 
 func (x *transaction) endTurn() { <-x.turn }
 
+// lock implements connectors.Current.Lock.
+func (s tableSource) lock(ctx context.Context, statement connectors.SharedClientFunc) error {
+	catalog, err := s.address.Connect(ctx)
+	if err != nil {
+		return err
+	}
+	defer catalog.Close()
+	settings, t, err := lookUp(catalog, s.name)
+	if err != nil {
+		return err
+	}
+	x, err := joinTransaction(ctx, statement, catalog, s.address, settings)
+	if err != nil {
+		return err
+	}
+	if err := x.takeTurn(ctx, nil); err != nil {
+		return err
+	}
+	defer x.endTurn()
+	return x.lock(ctx, t)
+}
+
+// lock locks a table, unless it is locked already. The caller has the turn.
+func (x *transaction) lock(ctx context.Context, t *server.Table) error {
+	switch {
+	case x.locked[t.Name]:
+		return x.conn.Err()
+	case x.hasSnapshot:
+		return server.Invalid("the statement has begun to read its server before it needed table %s, which a "+
+			"migration may have replaced since: first copy the table with CREATE TEMPORARY TABLE AS", t.Name)
+	}
+	err := x.conn.Lock(ctx, t, directStall)
+	x.locked[t.Name] = err == nil
+	return err
+}
+
 // admit locks a table, and checks that it can be read in the snapshot. Catalog is another connection.
 func (x *transaction) admit(ctx context.Context, catalog *server.Conn, t *server.Table) error {
 	if err := x.takeTurn(ctx, nil); err != nil {
@@ -109,12 +147,9 @@ func (x *transaction) admit(ctx context.Context, catalog *server.Conn, t *server
 			}
 		}
 	}
-	err := x.conn.Lock(ctx, t, directStall)
+	err := x.lock(ctx, t)
 	if err == nil && t.IsView {
 		err = catalog.CheckView(t)
-	}
-	if err == nil && x.hasSnapshot && !x.locked[t.Name] {
-		err = x.conn.CheckUnchanged(ctx, catalog, t, x.began)
 	}
 	if err != nil {
 		return err
@@ -122,7 +157,6 @@ func (x *transaction) admit(ctx context.Context, catalog *server.Conn, t *server
 	if x.first == nil {
 		x.first = t
 	}
-	x.locked[t.Name] = true
 	return nil
 }
 

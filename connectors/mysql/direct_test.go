@@ -120,6 +120,14 @@ func newStatement() (_ connectors.OpenRequest, end func()) {
 	}
 }
 
+// lockTables locks the tables of a statement.
+func lockTables(t *testing.T, url string, req connectors.OpenRequest, tables ...string) {
+	t.Helper()
+	for _, table := range tables {
+		must(t, mysql.Source{URL: url, Table: table}.Current().Lock(t.Context(), req.Statement))
+	}
+}
+
 func TestStatementSeesOneState(t *testing.T) {
 	onBoth(t, func(t *testing.T, db *session) {
 		url := asJob(db)
@@ -127,6 +135,7 @@ func TestStatementSeesOneState(t *testing.T) {
 		db.Exec("create table b (id int primary key)", "insert into b values (1)")
 		req, end := newStatement()
 		defer end()
+		lockTables(t, url, req, "a", "b")
 		closedEarly := openDirect(t, url, "a", req)
 		closedEarly.mustRead()
 		db.Exec("delete from a where id > 9", "update b set id = 2")
@@ -163,27 +172,24 @@ func numbered(i int, statements string) string {
 	return regexp.MustCompile(`\b(a|b|ghost|old|parts)\b`).ReplaceAllString(statements, fmt.Sprint("${1}", i))
 }
 
-// awaitLaterSecond waits until the creation times of all tables are clearly in the past.
-func awaitLaterSecond(db *session) {
-	db.Exec("set @later = unix_timestamp() + 1.1", "do sleep(@later - unix_timestamp(now(3)))")
-}
-
 func TestStatementSurvivesOtherMigrations(t *testing.T) {
 	onBoth(t, func(t *testing.T, db *session) {
 		db.Exec("create table a (id int primary key)", "create table b like a", "create table ghost like a",
 			"create table c like a", "insert into ghost values (1)")
-		awaitLaterSecond(db)
 		req, end := newStatement()
 		defer end()
 		// A table that is locked before the first read is safe, because the snapshot is taken later.
-		a := openDirect(t, db.URL, "a", req)
+		lockTables(t, db.URL, req, "a")
 		migrate(db, "rename table b to old, ghost to b", "insert into a values (1)", "insert into b values (2)")
-		b := openDirect(t, db.URL, "b", req)
-		if got := append(a.finish(), b.finish()...); !slices.Equal(got, []string{"1", "1", "2"}) {
+		lockTables(t, db.URL, req, "b")
+		got := openDirect(t, db.URL, "a", req).finish()
+		migrate(db, "alter table c add n int", "rename table c to ghost")
+		if got = append(got, openDirect(t, db.URL, "b", req).finish()...); !slices.Equal(got, []string{"1", "1", "2"}) {
 			t.Errorf("the tables have %q", got)
 		}
-		if db.Server.MariaDB { // only there does a rename show which tables it has changed
-			openDirect(t, db.URL, "c", req).finish()
+		_, err := tryDirect(t, mysql.Source{URL: db.URL, Table: "old"}, req)
+		if !strings.Contains(fmt.Sprint(err), "before it needed table") {
+			t.Errorf("for a table that was not locked, the error is %v", err)
 		}
 	})
 }
@@ -198,7 +204,6 @@ func TestStatementFailsWithoutOneState(t *testing.T) {
 			{"alter table b rename old; alter table ghost rename b", url, gaveWay},
 			{"alter table parts exchange partition p0 with table b", url, gaveWay},
 			{"truncate b", url, gaveWay},
-			{"alter table b engine = MyISAM", url, "has no snapshots"},
 			{"do 0", db.URL, "use the same user"},
 		}
 		for i := range cases {
@@ -206,9 +211,9 @@ func TestStatementFailsWithoutOneState(t *testing.T) {
 				"create table b like a; create table ghost like a; "+
 				"create table parts (id int primary key, n int) partition by hash (id)"), "; ")...)
 		}
-		awaitLaterSecond(db)
 		for i, c := range cases {
 			req, end := newStatement()
+			lockTables(t, url, req, numbered(i, "a"), numbered(i, "b"))
 			openDirect(t, url, numbered(i, "a"), req).finish()
 			migrate(db, strings.Split(numbered(i, c.between), "; ")...)
 			r, err := tryDirect(t, mysql.Source{URL: c.url, Table: numbered(i, "b")}, req)

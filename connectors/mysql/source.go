@@ -246,12 +246,12 @@ func (s Source) Current() connectors.Current {
 	s.InsertsOnly, s.ChangesOnly = false, false
 	rows := s
 	rows.InsertsOnly = true // the rows of a copy need no operation
-	return connectors.Current{Source: rows, End: connectors.EndOfCopy, Changelog: s}
+	return connectors.Current{Source: rows, End: connectors.EndOfCopy, Changelog: s, Lock: sourceOf(s).lock}
 }
 
 // Current implements connectors.Queryable for the table of a mirror.
 func (s tableSource) Current() connectors.Current {
 	rows := s
 	rows.insertsOnly = true
-	return connectors.Current{Source: rows, End: connectors.EndOfCopy, Changelog: s}
+	return connectors.Current{Source: rows, End: connectors.EndOfCopy, Changelog: s, Lock: s.lock}
 }

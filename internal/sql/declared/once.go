@@ -26,7 +26,7 @@ func (s *Source) Once() error {
 	if current.Changelog == nil && current.Source.Capabilities().IsChangelog() {
 		return &parser.Error{State: sqlstate.Unsupported, Message: "only a job can read a table with debezium or compacted"}
 	}
-	s.Input, s.changelog = current.Source, current.Changelog
+	s.Input, s.changelog, s.Lock = current.Source, current.Changelog, current.Lock
 	if current.End != connectors.EndOfSplits {
 		s.Input = currentRows{source: current.Source, end: current.End}
 	}

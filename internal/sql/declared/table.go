@@ -297,6 +297,7 @@ func (t *Table) Sink() (Sink, error) {
 type Source struct {
 	*Table
 	Input connectors.Source
+	Lock  connectors.LockFunc // set by Once; may be nil
 
 	sourceOptions plan.SourceSpec
 	unique        []string

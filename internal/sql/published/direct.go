@@ -143,6 +143,14 @@ func (s *Snapshots) Admit(limits *DirectReads, user string) error {
 	return nil
 }
 
+// Lock locks a table until the snapshots end.
+func (s *Snapshots) Lock(lock connectors.LockFunc) error {
+	if err := lock(s.ctx, s.Shared()); err != nil {
+		return cmp.Or(context.Cause(s.ctx), err)
+	}
+	return nil
+}
+
 // Close ends the snapshots, and frees the statement's slot. It may be called again.
 func (s *Snapshots) Close() {
 	s.cancel(nil)
@@ -157,6 +165,14 @@ type DirectTable struct {
 	Table   plan.MirrorTable
 }
 
+// Current returns the table as a query reads it. Its Source is nil if the connector answers no queries.
+func (t DirectTable) Current() connectors.Current {
+	if queryable, ok := t.Mirror.SourceOf(t.Table, plan.MirrorQuery).(connectors.Queryable); ok {
+		return queryable.Current()
+	}
+	return connectors.Current{}
+}
+
 // Read passes the rows that the Schema and the Keys of a request select to yield, which takes over each batch,
 // until that returns false. It must follow Admit.
 func (s *Snapshots) Read(t DirectTable, req connectors.OpenRequest, yield func(arrow.RecordBatch) bool) error {
@@ -168,11 +184,10 @@ func (s *Snapshots) Read(t DirectTable, req connectors.OpenRequest, yield func(a
 }
 
 func (t DirectTable) read(ctx context.Context, req connectors.OpenRequest, yield func(arrow.RecordBatch) bool) error {
-	queryable, ok := t.Mirror.SourceOf(t.Table, plan.MirrorQuery).(connectors.Queryable)
-	if !ok {
+	source := t.Current().Source
+	if source == nil {
 		return errors.New("its connector answers no queries")
 	}
-	source := queryable.Current().Source
 	described, splits, err := source.Describe(ctx, connectors.DescribeRequest{Env: req.Env})
 	if err != nil {
 		return err

@@ -370,6 +370,7 @@ func (s *snapshot) bindExternal(input string, t *declared.Table, key any) (*alge
 	if err != nil {
 		return nil, err
 	}
+	s.execution.databases.addLock(tableLock{table: key, lock: source.Lock, name: input})
 	schema, splits := described.schema, described.splits
 	rows, err := source.Bind(schema, binder.Env{Catalog: s, Now: s.now, Zone: s.timeZone()})
 	if err != nil {

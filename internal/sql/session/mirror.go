@@ -76,6 +76,7 @@ func (x *execution) tableOfMirror(ctx context.Context, found jobRelation) (*alge
 	if direct, ok := x.db.directTable(found); ok {
 		x.watch(always)
 		r.direct = &direct
+		x.databases.addLock(tableLock{t, direct.Current().Lock, "table " + direct.Table.Name(), r.mirror()})
 	}
 	x.databases.bind(t, r)
 	scan := func(ctx context.Context, req connectors.OpenRequest) iter.Seq2[arrow.RecordBatch, error] {
@@ -134,20 +135,25 @@ func (x *execution) readDirectly(ctx context.Context, t published.DirectTable, r
 		x.warn(fmt.Sprintf("table %s is read from its database, outside the snapshot of this transaction", name))
 	}
 	req.Env = x.env()
-	switch err := x.databases.snapshots.Read(t, req, yield); {
+	return x.explainDirectRead(ctx, "table "+name, x.databases.snapshots.Read(t, req, yield))
+}
+
+// explainDirectRead returns the client's error for a call of published.Snapshots. Err may be nil.
+func (x *execution) explainDirectRead(ctx context.Context, table string, err error) error {
+	switch {
 	case err == nil:
 		return nil
 	case ctx.Err() != nil:
 		return context.Cause(ctx)
 	case errors.Is(err, published.ErrTooSlow):
-		return problem(sqlstate.LimitExceeded, "cannot read table %s from its database within the %v that a "+
+		return problem(sqlstate.LimitExceeded, "cannot read %s from its database within the %v that a "+
 			"statement has for such reads: select rows by their key, add a LIMIT, or create a materialized view that "+
-			"selects these columns", name, published.MaxDirectTime)
+			"selects these columns", table, published.MaxDirectTime)
 	case errors.Is(err, published.ErrMigrated):
-		return problem(sqlstate.SerializationFailure, "table %s has changed in its database: try again once the job has "+
-			"listed it, within the mirror's discover_every", name)
+		return problem(sqlstate.SerializationFailure, "%s has changed in its database: try again once the job has "+
+			"listed it, within the mirror's discover_every", table)
 	default:
-		return x.inputFailed("table "+name+" from its database", err)
+		return x.inputFailed(table+" from its database", err)
 	}
 }
 

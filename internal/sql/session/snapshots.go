@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/sabot-stream/sabot/arrow/sqlstate"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/internal/sql/published"
 	"github.com/sabot-stream/sabot/internal/worker/inline"
@@ -18,6 +20,9 @@ import (
 //
 // The choice is made when a flow has been planned, and before it reads a row. A recursive query has several
 // flows. If a later one needs the snapshot, the statement starts over.
+//
+// Some databases need all tables to be locked before the snapshot is taken. The tables of later flows are not
+// planned yet, so the statement locks all that it names.
 
 // errNeedsSnapshot means that a statement has read stored rows of a database that it must read directly.
 var errNeedsSnapshot = errors.New("the statement must read all tables from their database")
@@ -35,6 +40,22 @@ type databaseReads struct {
 	bound  map[any]boundRelation // by the result of published.RelationOf
 	stored map[mirrorID]bool     // a flow has read the job's copy of a table
 	views  []jobRelation         // that a flow reads
+	locks  []tableLock           // that have yet to be taken
+}
+
+// tableLock is the lock on a table that the statement names.
+type tableLock struct {
+	table  any // identifies the table
+	lock   connectors.LockFunc
+	name   string   // for errors
+	mirror mirrorID // zero unless the table is needed only if this mirror is read directly
+}
+
+// addLock records a lock, unless the table needs none or has been named before.
+func (d *databaseReads) addLock(l tableLock) {
+	if l.lock != nil && !slices.ContainsFunc(d.locks, func(other tableLock) bool { return other.table == l.table }) {
+		d.locks = append(d.locks, l)
+	}
 }
 
 // boundRelation is a materialized view or a mirror's table that the statement names.
@@ -53,7 +74,7 @@ func (d *databaseReads) bind(relation any, r boundRelation) {
 }
 
 // startOver forgets the reads of an attempt, but keeps the snapshots and the choice to use them.
-func (d *databaseReads) startOver() { d.bound, d.stored, d.views = nil, nil, nil }
+func (d *databaseReads) startOver() { d.bound, d.stored, d.views, d.locks = nil, nil, nil, nil }
 
 // close ends the snapshots. Later reads of a database fail.
 func (d *databaseReads) close() {
@@ -84,10 +105,35 @@ func (x *execution) chooseState(ctx context.Context, flow *inline.Flow) error {
 		d.snapshots = published.NewSnapshots(ctx)
 	}
 	flow.Statement = d.snapshots.Shared()
-	if len(d.direct) == 0 {
-		return nil
+	if len(d.direct) > 0 {
+		if err := d.snapshots.Admit(x.db.directReads, x.User); err != nil {
+			return err
+		}
 	}
-	return d.snapshots.Admit(x.db.directReads, x.User)
+	return x.lockTables(ctx)
+}
+
+// lockTables locks the tables that the statement may read from their databases.
+func (x *execution) lockTables(ctx context.Context) error {
+	d := &x.databases
+	var due, rest []tableLock
+	for _, l := range d.locks {
+		if l.mirror == (mirrorID{}) || d.direct[l.mirror] != nil {
+			due = append(due, l)
+		} else {
+			rest = append(rest, l)
+		}
+	}
+	if len(due) == 1 {
+		return nil // Its reader locks it, which saves a lookup some round trips.
+	}
+	d.locks = rest
+	for _, l := range due {
+		if err := d.snapshots.Lock(l.lock); err != nil {
+			return x.explainDirectRead(ctx, l.name, err)
+		}
+	}
+	return nil
 }
 
 // noteScans records the views that a flow reads, and the mirrors whose stored rows do not suffice for it. It

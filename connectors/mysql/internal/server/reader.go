@@ -110,15 +110,10 @@ func (r *Reader) run(ctx context.Context, statements func() error) error {
 	return nil
 }
 
-// Begin begins a transaction, whose queries all see the state of the database at the first of them.
-func (r *Reader) Begin(ctx context.Context) (m Moment, err error) {
-	err = r.run(ctx, func() error {
-		if m, err = r.conn.moment(); err != nil {
-			return err
-		}
-		return r.conn.Exec("begin")
-	})
-	return m, err
+// Begin begins a transaction, whose queries all see the state of the database at the first Read. Lock does not
+// count as one.
+func (r *Reader) Begin(ctx context.Context) error {
+	return r.run(ctx, func() error { return r.conn.Exec("begin") })
 }
 
 // BeginAfter begins a transaction that sees at least the logged transactions. Committed has the XIDs
