@@ -13,6 +13,7 @@ import (
 
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/mysql"
+	"github.com/sabot-stream/sabot/connectors/mysql/internal/server"
 	"github.com/sabot-stream/sabot/connectors/rowhash"
 	"github.com/sabot-stream/sabot/internal/testutil/proxy"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
@@ -74,6 +75,42 @@ func TestDirectReadGivesWay(t *testing.T) {
 		}
 		awaitSessions(t, db, "true", 0)
 	})
+}
+
+// The readers of a job share one lookout, whose probes take turns.
+func TestReadersGiveWayToManyMigrationsAtOnce(t *testing.T) {
+	db := mySQL.Get(t).Database(t)
+	address := server.Address{URL: asJob(db)}
+	conn, err := address.Connect(t.Context())
+	must(t, err)
+	defer conn.Close()
+	settings, err := conn.Settings()
+	must(t, err)
+	lookout := address.NewLookout(settings.ID)
+	defer lookout.Close()
+	migrations := map[string]*session{}
+	for i := range 16 {
+		table := &server.Table{Name: connectors.TableName{Schema: db.Name, Table: fmt.Sprint("t", i)}}
+		db.Exec("create table " + table.SQL() + " (id int)")
+		r, err := lookout.Connect(t.Context())
+		must(t, err)
+		defer r.Close()
+		must(t, r.Begin(t.Context()))
+		must(t, r.Lock(t.Context(), table, tier.Timeout))
+		other := db.Server.Session(t, db.Name)
+		migrate(other)
+		migrations["lock tables "+table.SQL()+" write"] = other
+	}
+	var migrating sync.WaitGroup
+	for statement, other := range migrations {
+		migrating.Go(func() {
+			defer other.Close()
+			if _, err := other.Try(statement); err != nil {
+				t.Errorf("%s: %v", statement, err)
+			}
+		})
+	}
+	migrating.Wait()
 }
 
 // A proxy or an administrator may close a connection that looks idle.

@@ -17,6 +17,9 @@ const (
 	probeInterval = 100 * time.Millisecond
 	// probeMillis is how long a probe waits for its lock on MySQL. MariaDB does not wait at all.
 	probeMillis = 150
+	// briefProbeMillis replaces it for the rest of a round once a probe has timed out. The probes take
+	// turns, so several migrations would otherwise add to each other's wait.
+	briefProbeMillis = 10
 	// lookoutTimeout limits each use of a Lookout's connection, and each attempt to replace it.
 	lookoutTimeout = 3 * time.Second
 )
@@ -147,7 +150,7 @@ func (l *Lookout) schedule() {
 
 // probeAll ends the Readers whose locks another session waits for.
 func (l *Lookout) probeAll() {
-	probed := map[string]bool{}
+	probed, millis := map[string]bool{}, probeMillis
 	for _, held := range l.held() {
 		t := held.table
 		if probed[t.SQL()] || wall.Now().Sub(held.since) < probeInterval {
@@ -157,8 +160,9 @@ func (l *Lookout) probeAll() {
 		var isWanted bool
 		err := l.use(func(c *Conn) (err error) {
 			// An overloaded MySQL server may let one probe time out although nobody waits.
-			if isWanted, err = c.isWanted(t); isWanted {
-				isWanted, err = c.isWanted(t)
+			if isWanted, err = c.isWanted(t, millis); isWanted {
+				isWanted, err = c.isWanted(t, millis)
+				millis = briefProbeMillis
 			}
 			return err
 		})
@@ -187,8 +191,8 @@ func (l *Lookout) abort(t *Table, cause error) {
 }
 
 // isWanted reports whether a new query of a table would have to wait for a lock.
-func (c *Conn) isWanted(t *Table) (bool, error) {
-	probe := fmt.Sprintf("select /*+ max_execution_time(%d) */ %s", probeMillis, t.noRows())
+func (c *Conn) isWanted(t *Table, millis int) (bool, error) {
+	probe := fmt.Sprintf("select /*+ max_execution_time(%d) */ %s", millis, t.noRows())
 	if c.MariaDB {
 		probe = "set statement lock_wait_timeout = 0 for select " + t.noRows()
 	}
