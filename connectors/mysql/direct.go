@@ -48,6 +48,8 @@ type transaction struct {
 	active *directReader // whose query is running, or nil
 	first  *server.Table // nil until a reader has been opened
 	locked map[connectors.TableName]bool
+	// coveredViews has the views that have passed checkEngine.
+	coveredViews map[connectors.TableName]bool
 	// hasSnapshot is set by the first query for rows. No further table can be locked then.
 	hasSnapshot bool
 }
@@ -55,6 +57,7 @@ type transaction struct {
 func beginTransaction(ctx context.Context, address server.Address, s *server.Settings) (_ *transaction, err error) {
 	x := &transaction{address: address, settings: s, lookout: address.NewLookout(s.ID)}
 	x.turn, x.locked = make(chan struct{}, 1), map[connectors.TableName]bool{}
+	x.coveredViews = map[connectors.TableName]bool{}
 	if x.conn, err = x.lookout.Connect(ctx); err != nil {
 		x.lookout.Close()
 		return nil, err
@@ -139,14 +142,6 @@ func (x *transaction) admit(ctx context.Context, catalog *server.Conn, t *server
 		return err
 	}
 	defer x.endTurn()
-	if x.first != nil {
-		for _, read := range []*server.Table{x.first, t} {
-			if !read.IsView && read.Engine != "InnoDB" {
-				return server.Invalid("table %s has the engine %s, which has no snapshots, so a statement cannot read "+
-					"it twice or with other tables: run alter table %s engine = InnoDB", read.Name, read.Engine, read.SQL())
-			}
-		}
-	}
 	err := x.lock(ctx, t)
 	if err == nil && t.IsView {
 		err = catalog.CheckView(t)
@@ -155,8 +150,33 @@ func (x *transaction) admit(ctx context.Context, catalog *server.Conn, t *server
 		return err
 	}
 	if x.first == nil {
-		x.first = t
+		x.first = t // a single query needs no snapshot
+		return nil
 	}
+	if err := x.checkEngine(catalog, x.first); err != nil {
+		return err
+	}
+	return x.checkEngine(catalog, t)
+}
+
+// checkEngine returns an error if the snapshot does not cover a table or a view. The caller has the turn.
+func (x *transaction) checkEngine(catalog *server.Conn, t *server.Table) error {
+	switch {
+	case t.Engine == "InnoDB", x.coveredViews[t.Name]:
+		return nil
+	case !t.IsView:
+		return server.Invalid("table %s has the engine %s, which has no snapshots, so a statement cannot read "+
+			"it twice or with other tables: run alter table %s engine = InnoDB", t.Name, t.Engine, t.SQL())
+	}
+	isCovered, err := catalog.HasSnapshots(t, directStall)
+	if err != nil {
+		return err
+	}
+	if !isCovered {
+		return server.Invalid("view %s reads a table that has no snapshots, so a statement cannot read it twice or "+
+			"with other tables: change the engine of its tables to InnoDB", t.Name)
+	}
+	x.coveredViews[t.Name] = true
 	return nil
 }
 
@@ -182,7 +202,9 @@ func openDirect(ctx context.Context, req connectors.LogRequest, statement connec
 		return nil, err
 	}
 	t := f.tables[0]
-	catalog, err := t.address.Connect(ctx)
+	tracking := t.address
+	tracking.TracksSession = true
+	catalog, err := tracking.Connect(ctx)
 	if err != nil {
 		return nil, err
 	}

@@ -229,6 +229,67 @@ func TestStatementFailsWithoutOneState(t *testing.T) {
 	})
 }
 
+func TestLockOfAViewCoversItsTables(t *testing.T) {
+	onBoth(t, func(t *testing.T, db *session) {
+		db.Exec("create table a (id int primary key)", "create table b like a", "create table ghost like a",
+			"create view v as select count(*) n from b")
+		req, end := newStatement()
+		defer end()
+		lockTables(t, db.URL, req, "a", "v")
+		openDirect(t, db.URL, "a", req).finish()
+		migrate(db, "rename table b to old, ghost to b")
+		if _, err := tryDirect(t, mysql.Source{URL: db.URL, Table: "v"}, req); !errors.Is(err, connectors.ErrGaveWay) {
+			t.Errorf("the error is %v", err)
+		}
+	})
+}
+
+// The user may read the views, but not their tables.
+func TestStatementNeedsEnginesWithSnapshots(t *testing.T) {
+	onBoth(t, func(t *testing.T, db *session) {
+		account, url := asUser(db)
+		db.Exec("create table new (id int primary key)", "create table old (id int primary key) engine = MyISAM",
+			"create table hidden like old", "insert into new values (1)", "insert into hidden values (1)",
+			"create view good as select * from new", "create view constant as select 1 n",
+			"create view plain as select * from hidden", "create view summed as select count(*) n from plain",
+			"create view nested as select id, (select max(id) from hidden) n from new")
+		for _, name := range []string{"new", "old", "good", "constant", "plain", "summed", "nested"} {
+			db.Exec("grant select on " + name + " to " + account)
+		}
+		check := func(names string, wantsError bool) {
+			t.Helper()
+			req, end := newStatement()
+			defer end()
+			tables := strings.Fields(names)
+			lockTables(t, url, req, tables...)
+			openDirect(t, url, tables[0], req).finish()
+			r, err := tryDirect(t, mysql.Source{URL: url, Table: tables[1]}, req)
+			if err == nil {
+				r.finish()
+			}
+			if (err != nil) != wantsError || (wantsError && !strings.Contains(err.Error(), "has no snapshots")) {
+				t.Errorf("for %s, the error is %v", names, err)
+			}
+		}
+		check("good constant", false)
+		check("new good plain", false) // the last is only locked
+		for _, names := range []string{"new old", "old new", "new plain", "plain new", "summed summed", "good nested"} {
+			check(names, true)
+		}
+		db.Exec("alter table hidden engine = InnoDB")
+		check("summed nested", false)
+
+		// The check must not compute a view.
+		db.Exec("insert into new select i + 1 from "+series(1000),
+			"create or replace view summed as select sum(a.id + b.id + c.id + d.id) n from new a, new b, new c, new d")
+		req, end := newStatement()
+		defer end()
+		for range 2 {
+			must(t, openDirect(t, url, "summed", req).Close())
+		}
+	})
+}
+
 // readKeys returns the rows that a direct read returns for some keys, whose columns are separated by "|".
 func readKeys(t *testing.T, source mysql.Source, keys ...string) []string {
 	t.Helper()

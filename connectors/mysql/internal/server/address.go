@@ -26,6 +26,8 @@ import (
 type Address struct {
 	URL, PasswordFile string
 	RDSIAM            bool
+	// TracksSession lets the server report changes of a session's state, which Conn.HasSnapshots needs.
+	TracksSession bool
 }
 
 // The values of the parameter ssl-mode, as in MySQL's own clients.

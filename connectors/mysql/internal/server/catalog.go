@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/go-mysql-org/go-mysql/mysql"
 
@@ -333,6 +334,39 @@ func (c *Conn) CheckView(t *Table) error {
 			"or read its tables", t.Name)
 	}
 	return err
+}
+
+// HasSnapshots reports whether all tables behind a view are transactional. The view must have passed CheckView,
+// and the connection needs Address.TracksSession. Stall is as in Query.
+//
+// The catalog hides these tables from a user who may only read the view. But the server can report whether a
+// transaction has opened a table that is not transactional.
+func (c *Conn) HasSnapshots(view *Table, stall time.Duration) (bool, error) {
+	var states string
+	for _, statement := range []string{
+		fmt.Sprintf("set session_track_transaction_info = 'STATE', wait_timeout = %d", stall/time.Second),
+		"begin",
+		// With LIMIT 0 instead, MySQL would compute a view that has a single row.
+		"do (select 1 from dual where false and exists (select 1 from " + view.SQL() + "))",
+		"rollback",
+	} {
+		// The result of Execute would point into a buffer that the library has already returned to its pool.
+		var failure error
+		_, err := c.client.ExecuteMultiple(statement, func(result *mysql.Result, err error) {
+			failure = err
+			if err == nil && result.SessionTracking != nil {
+				states += strings.Clone(result.SessionTracking.TransactionState)
+			}
+		})
+		if err := cmp.Or(err, failure); err != nil {
+			return false, classify(err)
+		}
+	}
+	if !strings.Contains(states, "T") { // stands for the begin
+		return false, Invalid("the server or a proxy does not report the engines behind view %s, so a statement "+
+			"cannot read it twice or with other tables: first copy it with CREATE TEMPORARY TABLE AS", view.Name)
+	}
+	return !strings.Contains(states, "r"), nil
 }
 
 // Charsets returns the character set of each collation, by its id.

@@ -125,6 +125,9 @@ func (c *Conn) connect(ctx context.Context, a Address) error {
 		func(c *client.Conn) error {
 			c.SetTLSConfig(config)
 			c.SetAttributes(map[string]string{"program_name": "sabot"})
+			if a.TracksSession {
+				_ = c.SetCapability(mysql.CLIENT_SESSION_TRACK) // the library supports it
+			}
 			return c.SetCollation("utf8mb4_general_ci") // MariaDB lacks the library's default
 		})
 	if _, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
