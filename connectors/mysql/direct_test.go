@@ -276,7 +276,8 @@ func TestStatementNeedsEnginesWithSnapshots(t *testing.T) {
 		for _, names := range []string{"new old", "old new", "new plain", "plain new", "summed summed", "good nested"} {
 			check(names, true)
 		}
-		db.Exec("alter table hidden engine = InnoDB")
+		db.Exec("alter table old engine = InnoDB", "alter table hidden engine = InnoDB")
+		check("old new", false)
 		check("summed nested", false)
 
 		// The check must not compute a view.

@@ -138,6 +138,12 @@ func TestDirectReadsOfMySQL(t *testing.T) {
 	c := newDirectClient(t, "mysql", db.URL+"?ssl-mode=disabled", "", db.Exec)
 	c.checkKeysAndSnapshot()
 
+	// Only the last flow shows that the mirror must be read directly, and b can no longer be locked then.
+	const late = "with recursive r(v) as (select v from declared_a where id = 1 union table r) select b.v from r, @ b"
+	c.expect("b", late, "58000")
+	expect(t, c.PgConn(), "create temporary table copied as table b", "")
+	c.expect("copied", late, "old")
+
 	// A swap of b has begun before the statement, and waits for a transaction until a has been read.
 	db.Exec("create table parts (id int primary key, v text) partition by hash (id)")
 	holder, migration := db.Server.Session(t, db.Name), db.Server.Session(t, db.Name)
