@@ -349,7 +349,7 @@ func TestServerDropsAStalledJob(t *testing.T) {
 		db.URL = strings.Replace(asJob(db), db.Server.Addr, proxy.To(t, db.Server.Addr,
 			func(requests, answers io.Reader) (io.Reader, io.Reader) {
 				return proxy.Tap(requests, func(b []byte) {
-					const set = "set net_write_timeout = "
+					const set = "set @@net_write_timeout = "
 					if i := strings.Index(string(b), set+"600"); i >= 0 {
 						copy(b[i:], set+"  1")
 					} else if strings.Contains(string(b), set+"2400") {

@@ -62,7 +62,7 @@ type rowsBody struct {
 // take more.
 func (a Address) OpenBinlog(ctx context.Context, id string, after GTIDs, stall time.Duration) (*Binlog, error) {
 	return a.openBinlog(ctx, id, func(c *Conn) error {
-		if err := c.Exec(fmt.Sprintf("set net_write_timeout = %d", stall/time.Second)); err != nil {
+		if err := c.Exec(fmt.Sprintf("set @@net_write_timeout = %d", stall/time.Second)); err != nil {
 			return err
 		}
 		if c.MariaDB {

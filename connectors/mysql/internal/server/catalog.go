@@ -344,7 +344,7 @@ func (c *Conn) CheckView(t *Table) error {
 func (c *Conn) HasSnapshots(view *Table, stall time.Duration) (bool, error) {
 	var states string
 	for _, statement := range []string{
-		fmt.Sprintf("set session_track_transaction_info = 'STATE', wait_timeout = %d", stall/time.Second),
+		fmt.Sprintf("set @@session_track_transaction_info = 'STATE', wait_timeout = %d", stall/time.Second),
 		"begin",
 		// With LIMIT 0 instead, MySQL would compute a view that has a single row.
 		"do (select 1 from dual where false and exists (select 1 from " + view.SQL() + "))",

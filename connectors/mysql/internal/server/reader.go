@@ -249,7 +249,7 @@ func (r *Reader) limitTimeouts(ctx context.Context, stall time.Duration) error {
 	}
 	r.isLimited = true
 	limit := cmp.Or(stall, r.lookout.briefLimit())
-	set := fmt.Sprintf("set net_write_timeout = %d, wait_timeout = %[1]d", limit/time.Second)
+	set := fmt.Sprintf("set @@net_write_timeout = %d, wait_timeout = %[1]d", limit/time.Second)
 	return r.run(ctx, func() error { return r.conn.Exec(set) })
 }
 
