@@ -32,7 +32,8 @@ type capture struct {
 	postponed postponement
 	skipsGap  bool // for Chunk.FollowsGap of the next chunk
 
-	isClearing bool // see beginClearing
+	isClearing   bool  // see beginClearing
+	copiedBefore int64 // position.Copied at the beginning of the last turn
 
 	numbered *arrow.Schema  // the job's schema, if that has connectors.RowID; Schema then lacks it
 	ledger   *ledger.Ledger // may be nil

@@ -17,6 +17,7 @@ const (
 	copyConnections = 4
 	rangesAhead     = 4
 	blocksPerRange  = 4
+	rangesPerTurn   = 4 * rangesAhead // at least, if the job takes as many rows as in the previous turn
 	minRangeRows    = 256
 	// maxBlocks is the number of blocks that a copier may hold.
 	maxBlocks = (rangesAhead + 2) * (blocksPerRange + 2)
@@ -59,6 +60,9 @@ type tableCopy struct {
 	// whole, unless it is nil, replaces the ranges with one query, whose rows have no order.
 	whole func(admission) boundQuery
 }
+
+// startsOver reports whether giving way would undo the progress of a copy.
+func (t *tableCopy) startsOver() bool { return len(t.model.order) == 0 && t.whole == nil }
 
 // keyRange is a part of a table.
 type keyRange struct {
@@ -106,7 +110,13 @@ func (f *feed) newTableCopy(ctx context.Context, t *capture) *tableCopy {
 	if t.catalog.Rows > 0 && t.catalog.Bytes > 0 {
 		blockRows = min(blockRows, int64(blockBytes(ctx))*t.catalog.Rows/t.catalog.Bytes)
 	}
-	c.rangeRows = max(minRangeRows, blocksPerRange*int(blockRows))
+	c.rangeRows = blocksPerRange * int(blockRows)
+	if t.at.Copied > t.copiedBefore {
+		// The ranges that are read ahead are lost at the end of each turn.
+		c.rangeRows = min(c.rangeRows, int(t.at.Copied-t.copiedBefore)/rangesPerTurn)
+	}
+	c.rangeRows = max(minRangeRows, c.rangeRows)
+	t.copiedBefore = t.at.Copied
 	return c
 }
 
@@ -126,7 +136,7 @@ func (f *feed) startCopier(ctx context.Context, db *pgx.Conn, tables []*tableCop
 	c.running.Go(func() { c.work(ctx, db) })
 	for i := 1; i < connections; i++ {
 		c.running.Go(func() {
-			if wall.Sleep(ctx, time.Duration(i)*connectDelay) != nil || !c.hasUnclaimed() {
+			if wall.Sleep(ctx, time.Duration(i)*connectDelay) != nil || !c.needsHelp() {
 				return
 			}
 			// The copy can do without this connection, as when the server has none to spare.
@@ -168,7 +178,11 @@ func (r *keyRange) release() {
 	}
 }
 
-func (c *copier) hasUnclaimed() bool {
+// needsHelp reports whether a further connection would speed up the copy.
+func (c *copier) needsHelp() bool {
+	if len(c.ranges) == cap(c.ranges) { // The job is slower than the server.
+		return false
+	}
 	c.claiming.Lock()
 	defer c.claiming.Unlock()
 	return len(c.tables) > 0
@@ -228,8 +242,13 @@ func (c *copier) claim(ctx context.Context, db *pgconn.PgConn) *keyRange {
 	case <-ctx.Done():
 		return nil
 	}
-	if len(t.model.order) == 0 {
+	if t.startsOver() {
 		c.keyless = r.ended
+		// The server may have sent the last row long before it is read, and must not drop the connection.
+		if _, r.err = db.Exec(ctx, "set local idle_in_transaction_session_timeout = 0").ReadAll(); r.err != nil {
+			c.tables = nil
+			return r
+		}
 	}
 	r.rows, r.err = c.session.start(ctx, db, t.read, func(a admission) (q boundQuery, err error) {
 		q, r.last, err = t.nextRange(ctx, db, a)
@@ -296,6 +315,9 @@ func (c *copier) read(ctx context.Context, r *keyRange, t *capture) error {
 			b.key = append(b.key, string(value))
 		}
 		d.rows, d.bytes = 0, 0
+		if !r.table.startsOver() {
+			defer c.session.noteStall()()
+		}
 		select {
 		case r.blocks <- b:
 			return nil

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
@@ -53,6 +54,8 @@ func addSourceSettings(c *pgx.ConnConfig) {
 	settings["row_security"] = "off" // a policy fails a snapshot instead of truncating it
 	settings["default_transaction_isolation"] = "read committed"
 	settings["local_preload_libraries"] = ""
+	// A process that is suspended cannot give up its snapshots. One that runs does so after maxStall.
+	settings["idle_in_transaction_session_timeout"] = strconv.FormatInt(2*maxStall.Milliseconds(), 10)
 	// By default, the server keeps the locks and the snapshot of a machine that has vanished for two hours.
 	settings["tcp_keepalives_idle"] = "10"
 	settings["tcp_keepalives_interval"] = "5"
@@ -91,7 +94,18 @@ select ` + startedAt
 
 // noticeDisconnects makes a statement end, and release its locks, once its connection is closed. Otherwise
 // the server notices that only when it has rows to send, which may be after a long sort.
-const noticeDisconnects = "select set_config('client_connection_check_interval', '100ms', false)"
+//
+// Only a statement in SQL starts the timer, which then runs until it finds the session idle. So a replication
+// command benefits only if it follows within the interval.
+func noticeDisconnects(ctx context.Context, conn *pgconn.PgConn, interval time.Duration) error {
+	sql := fmt.Sprintf("select set_config('client_connection_check_interval', '%d', false); select",
+		interval.Milliseconds())
+	_, err := conn.Exec(ctx, sql).ReadAll()
+	if sqlState(err) == invalidParameterValue { // A server on Windows lacks the feature.
+		return nil
+	}
+	return err
+}
 
 // connect returns a connection of a source, which the caller must pass to release or closeNow. Its
 // settings last for the session, so it refuses a pooler.
@@ -116,8 +130,7 @@ func (d database) setUpSource(ctx context.Context, db *pgx.Conn) error {
 	if err := d.pinSession(ctx, db.PgConn()); err != nil {
 		return err
 	}
-	// A server on Windows lacks the feature.
-	if _, err := db.Exec(ctx, noticeDisconnects); err != nil && sqlState(err) != invalidParameterValue {
+	if err := noticeDisconnects(ctx, db.PgConn(), 100*time.Millisecond); err != nil {
 		return err
 	}
 	err := path.findImposed(ctx, db, db.Config(), d.trust)

@@ -321,6 +321,10 @@ func (f *feed) beginSnapshot(ctx context.Context, db *pgx.Conn, temporary bool) 
 	} else if hasFailoverSlots(f.server.version, f.server.Standby) {
 		options = " (FAILOVER true)"
 	}
+	// If this process were killed, its sender and its slot would otherwise last until the open transactions end.
+	if err := noticeDisconnects(ctx, conn, time.Second); err != nil {
+		return 0, err
+	}
 	row, err := queryText(ctx, conn, "CREATE_REPLICATION_SLOT "+name+" LOGICAL pgoutput"+options, 3)
 	switch {
 	case sqlState(err) == limitExceeded:

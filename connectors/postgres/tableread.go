@@ -27,7 +27,7 @@ const (
 	endIfFrozen = "set local idle_in_transaction_session_timeout = '5s'"
 )
 
-var errBlocking = sabot.WithKind(sabot.Retry, fmt.Errorf("%w, which needs a lock or is building an index", connectors.ErrGaveWay))
+var errBlocking = sabot.WithKind(sabot.Retry, fmt.Errorf("%w, such as a migration or a vacuum", connectors.ErrGaveWay))
 
 // tableRead is a table that a source is about to read.
 type tableRead struct {
@@ -61,8 +61,11 @@ type readSession struct {
 	observe   func(use func(context.Context, beginner) error) error
 	observing sync.Mutex
 
-	mu   sync.Mutex
-	pids []int32 // of the readers
+	mu           sync.Mutex
+	pids         []int32   // of the readers
+	stalledSince time.Time // when a reader last began to wait for its consumer; zero if it has continued
+
+	last observation // of the previous check; only checkBlocking uses it
 
 	cancel  context.CancelCauseFunc // ends the reads
 	stopped chan struct{}
@@ -110,24 +113,6 @@ func (s *readSession) unwatch(pid uint32) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.pids = slices.DeleteFunc(slices.Clone(s.pids), func(p int32) bool { return p == int32(pid) })
-}
-
-// checkBlocking returns errBlocking if another session has waited long for a lock of a reader or the observer.
-// It ignores a wait for SHARE UPDATE EXCLUSIVE, which holds up no reads or writes, and may come from another
-// readSession. It does count CREATE INDEX CONCURRENTLY on any table, which waits for the readers' snapshots.
-func (s *readSession) checkBlocking(ctx context.Context, observer beginner) error {
-	s.mu.Lock()
-	pids := s.pids
-	s.mu.Unlock()
-	var isBlocking bool
-	err := observer.QueryRow(ctx, `select exists (select from pg_locks where case
-		when not granted and mode <> 'ShareUpdateExclusiveLock' and waitstart < clock_timestamp() - $2::text::interval
-		then pg_blocking_pids(pid) && ($1::int[] || pg_backend_pid()) end)`,
-		pids, (maxBlocking / 2).String()).Scan(&isBlocking)
-	if isBlocking {
-		return errBlocking
-	}
-	return err
 }
 
 // admit checks some tables for foreign code, and calls plan, which must return once the server has planned
