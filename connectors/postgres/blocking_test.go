@@ -150,3 +150,25 @@ func TestRangesFollowThePaceOfTheJob(t *testing.T) {
 		}
 	}
 }
+
+// These connections stand for those of a suspended process, because nothing watches them.
+func TestServerEndsTheReadsOfASuspendedProcess(t *testing.T) {
+	tier.Full(t) // It waits for a minute.
+	t.Parallel()
+	db := server.Get(t).Database(t)
+	db.Exec(wideRows)
+	for _, sql := range []string{"table public.t", "select from public.t limit 1"} {
+		conn, err := database{url: db.URL}.connect(t.Context())
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer closeNow(conn)
+		if _, err := conn.Exec(t.Context(), "begin"); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := (boundQuery{sql: sql}).start(t.Context(), conn.PgConn(), ""); err != nil {
+			t.Fatal(err)
+		}
+	}
+	db.Exec("set lock_timeout = '3min'", "drop table t")
+}

@@ -244,8 +244,9 @@ func (c *copier) claim(ctx context.Context, db *pgconn.PgConn) *keyRange {
 	}
 	if t.startsOver() {
 		c.keyless = r.ended
-		// The server may have sent the last row long before it is read, and must not drop the connection.
-		if _, r.err = db.Exec(ctx, "set local idle_in_transaction_session_timeout = 0").ReadAll(); r.err != nil {
+		// With these timeouts, a slow job would never finish the copy.
+		const awaitJob = "set local idle_in_transaction_session_timeout = 0; set local tcp_user_timeout = 0"
+		if _, r.err = db.Exec(ctx, awaitJob).ReadAll(); r.err != nil {
 			c.tables = nil
 			return r
 		}

@@ -31,7 +31,7 @@ func (f *feed) dialReplication(ctx context.Context) (*pgconn.PgConn, error) {
 	if err != nil {
 		return nil, connectError(f.db.String()+" for replication", err)
 	}
-	f.db.adopt(ctx, conn) // It stays in the group, because nobody else will use it.
+	f.db.adopt(ctx, conn) // The connection has no later borrower, so it stays in the group.
 	return conn, nil
 }
 

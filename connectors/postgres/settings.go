@@ -54,8 +54,6 @@ func addSourceSettings(c *pgx.ConnConfig) {
 	settings["row_security"] = "off" // a policy fails a snapshot instead of truncating it
 	settings["default_transaction_isolation"] = "read committed"
 	settings["local_preload_libraries"] = ""
-	// A process that is suspended cannot give up its snapshots. One that runs does so after maxStall.
-	settings["idle_in_transaction_session_timeout"] = strconv.FormatInt(2*maxStall.Milliseconds(), 10)
 	// By default, the server keeps the locks and the snapshot of a machine that has vanished for two hours.
 	settings["tcp_keepalives_idle"] = "10"
 	settings["tcp_keepalives_interval"] = "5"
@@ -112,6 +110,11 @@ func noticeDisconnects(ctx context.Context, conn *pgconn.PgConn, interval time.D
 func (d database) connect(ctx context.Context) (*pgx.Conn, error) {
 	db, err := d.borrow(ctx, connKind{name: "source", setUp: d.setUpSource, adjust: func(c *pgx.ConnConfig) {
 		addSourceSettings(c)
+		// A suspended process cannot give up its locks and snapshots. The second setting ends a query whose
+		// rows are not taken. A process that runs ends a stalled copy earlier.
+		for _, name := range []string{"idle_in_transaction_session_timeout", "tcp_user_timeout"} {
+			c.RuntimeParams[name] = strconv.FormatInt(2*maxStall.Milliseconds(), 10)
+		}
 		if d.keepsZone {
 			delete(c.RuntimeParams, "timezone")
 		}

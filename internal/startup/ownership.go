@@ -159,7 +159,7 @@ func (a *applier) recordInstance(ctx context.Context, r resources) {
 	}
 }
 
-// leftBehind returns the resources that the former servers may have kept. Only this start can tell,
+// leftBehind returns the resources that the former servers may have kept. Only this start can know,
 // because the job's next positions come from the new servers. So a resource counts if there is any
 // doubt.
 func (a *applier) leftBehind(ctx context.Context, moves []ownership.Move) (left []*pb.Resource) {
