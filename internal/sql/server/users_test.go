@@ -95,15 +95,11 @@ func TestInvalidPasswordFiles(t *testing.T) {
 
 // serveBucket runs a startup script, and returns the address of a server.
 func serveBucket(t *testing.T, bucket objstore.Bucket, startup string, opt Options) string {
-	return serveWith(t, session.Options{Bucket: bucket}, startup, opt)
-}
-
-func serveWith(t *testing.T, sessions session.Options, startup string, opt Options) string {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	db, done := session.Open(sessions), make(chan error)
+	db, done := session.Open(session.Options{Bucket: bucket}), make(chan error)
 	if err := db.Session().Run(t.Context(), "startup", startup, session.CSV(io.Discard)); err != nil {
 		t.Fatal(err)
 	}

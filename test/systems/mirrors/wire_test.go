@@ -1,9 +1,12 @@
-package server
+package mirrors
 
 import (
 	"bytes"
+	"context"
+	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/url"
 	"strings"
 	"sync"
@@ -11,12 +14,13 @@ import (
 	"testing"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/sabot-stream/sabot/connectors/mysql"
 	"github.com/sabot-stream/sabot/connectors/option"
 	"github.com/sabot-stream/sabot/connectors/postgres"
+	sqlserver "github.com/sabot-stream/sabot/internal/sql/server"
 	"github.com/sabot-stream/sabot/internal/sql/session"
-	"github.com/sabot-stream/sabot/internal/testutil/mysqltest"
 	"github.com/sabot-stream/sabot/internal/testutil/proxy"
 	"github.com/sabot-stream/sabot/internal/testutil/servertest"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
@@ -57,8 +61,33 @@ func newDirectClient(t *testing.T, connector, address, options string, exec func
 	}
 	startup := mirror + fmt.Sprintf(`create table declared_a with (%s, table = 'a');
 		create table declared_b with (%[1]s, table = 'b')`, source)
-	c.Conn = connect(t, serveWith(t, session.Options{Bucket: bucket, Connectors: connectors}, startup, Options{}))
+	c.Conn = serveAndConnect(t, session.Options{Bucket: bucket, Connectors: connectors}, startup)
 	return c
+}
+
+// serveAndConnect runs a startup script, and returns a connection to a SQL server.
+func serveAndConnect(t *testing.T, options session.Options, startup string) *pgx.Conn {
+	db := session.Open(options)
+	if err := db.Session().Run(t.Context(), "startup", startup, session.CSV(io.Discard)); err != nil {
+		t.Fatal(err)
+	}
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	done := make(chan error)
+	go func() { done <- sqlserver.Serve(t.Context(), l, db, sqlserver.Options{Connections: 10}) }()
+	t.Cleanup(func() {
+		if err := errors.Join(<-done, db.Close()); err != nil {
+			t.Error(err)
+		}
+	})
+	conn, err := pgx.Connect(t.Context(), "postgres://client@"+l.Addr().String())
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = conn.Close(context.Background()) }) // The server has ended.
+	return conn
 }
 
 func (c *directClient) see(answer []byte) {
@@ -79,10 +108,11 @@ func (c *directClient) expect(prefix, query, want string, arguments ...any) {
 	rows, _ := c.Query(c.t.Context(), query, arguments...) // CollectRows returns the error
 	values, err := pgx.CollectRows(rows, pgx.RowTo[string])
 	got := strings.Join(values, ",")
-	if err != nil {
-		got = stateOf(err)
+	failure, hasState := errors.AsType[*pgconn.PgError](err)
+	if hasState {
+		got = failure.Code
 	}
-	if got != want {
+	if got != want || (err != nil && !hasState) {
 		c.t.Errorf("%s: got %q and the error %v, want %q", query, got, err, want)
 	}
 }
@@ -126,22 +156,23 @@ func (c *directClient) checkKeysAndSnapshot() {
 
 func TestDirectReadsOfPostgres(t *testing.T) {
 	tier.Integration(t)
+	t.Parallel()
 	db := servertest.StartPostgres(t).Database(t)
 	t.Cleanup(db.DropSlots)
 	newDirectClient(t, "postgres", db.URL, ", create = true", db.Exec).checkKeysAndSnapshot()
 }
 
 func TestDirectReadsOfMySQL(t *testing.T) {
-	var server mysqltest.Shared
-	t.Cleanup(server.Stop)
-	db := server.Get(t).Database(t)
+	tier.Integration(t)
+	t.Parallel()
+	db := sharedServers["mysql"].Borrow(t).Database(t) // The test must see only its own waits for locks.
 	c := newDirectClient(t, "mysql", db.URL+"?ssl-mode=disabled", "", db.Exec)
 	c.checkKeysAndSnapshot()
 
 	// Only the last flow shows that the mirror must be read directly, and b can no longer be locked then.
 	const late = "with recursive r(v) as (select v from declared_a where id = 1 union table r) select b.v from r, @ b"
 	c.expect("b", late, "58000")
-	expect(t, c.PgConn(), "create temporary table copied as table b", "")
+	c.expect("", "create temporary table copied as table b", "")
 	c.expect("copied", late, "old")
 
 	// A swap of b has begun before the statement, and waits for a transaction until a has been read.
