@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"unicode/utf8"
 
 	"github.com/sabot-stream/sabot/connectors"
@@ -220,8 +219,6 @@ func (t *table) alterColumn(c statement.ColumnChange, mode server.Mode) (why str
 // indirectly.
 func (t *table) feedsGenerated(name string) bool {
 	isGenerated := func(w *column.Writer) bool { return w.Expression != "" }
-	uses := func(c *column.Column) bool {
-		return strings.Contains(strings.ToLower(c.Expression), strings.ToLower(column.Quote(name)))
-	}
+	uses := func(c *column.Column) bool { return readsName(c.Expression, name) }
 	return slices.ContainsFunc(t.writers, isGenerated) && slices.ContainsFunc(t.catalog.Columns, uses)
 }

@@ -228,14 +228,15 @@ func TestCreationTimes(t *testing.T) {
 	})
 }
 
-// A generated column changes with its input, even if the job does not read that.
+// A generated column changes with its input, even if the job does not read that. MySQL garbles a name
+// that is not ASCII in the expression.
 func TestInputOfGeneratedColumn(t *testing.T) {
 	onBoth(t, func(t *testing.T, db *session) {
-		db.Exec("create table t (id int primary key, a int, g int as (a + 1) stored)",
-			"insert into t (id, a) values (1, 999)")
-		f := followMirror(t, db, "a")
+		db.Exec("create table t (id int primary key, größe int, g int as (größe + 1) stored)",
+			"insert into t (id, größe) values (1, 999)")
+		f := followMirror(t, db, "größe")
 		f.expect()
-		db.Exec("set sql_mode = ''", "alter table t modify a tinyint")
+		db.Exec("set sql_mode = ''", "alter table t modify größe tinyint")
 		f.expect()
 	})
 }
