@@ -58,7 +58,7 @@ type tableCopy struct {
 
 	isFiltered bool // by a repair, whose rows form a single range
 	// whole, unless it is nil, replaces the ranges with one query, whose rows have no order.
-	whole func(admission) boundQuery
+	whole func(context.Context, admission) (boundQuery, error)
 }
 
 // startsOver reports whether giving way would undo the progress of a copy.
@@ -268,7 +268,8 @@ func (c *copier) claim(ctx context.Context, db *pgconn.PgConn) *keyRange {
 func (t *tableCopy) nextRange(ctx context.Context, db *pgconn.PgConn, a admission) (
 	q boundQuery, isLast bool, err error) {
 	if t.whole != nil {
-		return t.whole(a), true, nil
+		q, err = t.whole(ctx, a)
+		return q, true, err
 	}
 	end, err := t.endOfRange(ctx, db, a)
 	if err != nil {

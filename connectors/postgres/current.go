@@ -10,6 +10,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgtype"
 
 	"github.com/sabot-stream/sabot/arrow/calendar"
@@ -61,8 +62,42 @@ func (r *currentReader) open(ctx context.Context, req connectors.OpenRequest) (e
 	}
 	rest := f.newTableCopy(ctx, t)
 	rest.read = t.source.reading(c, c.Key)
-	rest.whole = func(a admission) boundQuery { return keys.query(a, quoteList(t.columns)) }
+	db := r.db.PgConn()
+	rest.whole = func(ctx context.Context, a admission) (boundQuery, error) {
+		return keys.query(a, quoteList(t.columns)), checkUnmigrated(ctx, db, c.OID)
+	}
 	r.copier, err = f.startCopier(ctx, r.db, []*tableCopy{rest}, 1)
+	return err
+}
+
+// migratedQuery reports whether the latest catalog leads to other rows of a table or view than the catalog of the
+// snapshot does. The system tables show the snapshot, and the functions show the latest catalog.
+const migratedQuery = `
+with recursive parts(oid) as (
+	select %[1]d::oid
+	union
+	select part from parts p join pg_class c using (oid), lateral (
+		select inhrelid from pg_inherits where inhparent = c.oid and not inhdetachpending
+		union all
+		select refobjid from pg_rewrite w join pg_depend on classid = w.tableoid and objid = w.oid
+		where relkind = 'v' and ev_class = c.oid and ev_type = '1' and refclassid = c.tableoid) x(part))
+select exists (select from parts join pg_class c using (oid)
+		where coalesce(pg_relation_filenode(c.oid), 0) <> relfilenode and relfilenode <> 0
+			or relkind = 'p' and array(select relid::oid from pg_partition_tree(c.oid) where level = 1 order by 1) <>
+				array(select inhrelid from pg_inherits where inhparent = c.oid and not inhdetachpending order by 1))
+	or exists (select from pg_class c join pg_namespace n on n.oid = relnamespace join pg_attribute on attrelid = c.oid,
+			pg_identify_object_as_address(c.tableoid, c.oid, attnum)
+		where c.oid = %[1]d and attnum > 0 and not attisdropped and object_names[3] not like '%%.pg.dropped.%%'
+			and object_names <> array[nspname, relname, attname]::text[])`
+
+// checkUnmigrated returns errRedefined if a locked table or one of its columns has been renamed since the snapshot
+// of db, or if a table that the query would scan has been attached, detached or rewritten. The result would match
+// no state of the database. A copy needs no such check, because its feed verifies the catalog afterwards.
+func checkUnmigrated(ctx context.Context, db *pgconn.PgConn, table uint32) error {
+	isMigrated, err := queryText(ctx, db, fmt.Sprintf(migratedQuery, table), 1)
+	if err == nil && isMigrated[0] == "t" {
+		return errRedefined
+	}
 	return err
 }
 

@@ -165,6 +165,48 @@ func TestStatementSeesOneState(t *testing.T) {
 	}
 }
 
+// The server resolves names, partitions and views with its latest catalog, even in an older snapshot.
+func TestStatementFailsAfterAMigrationThatItsSnapshotMisses(t *testing.T) {
+	t.Parallel()
+	db := server.Get(t).Database(t)
+	const tables = `create schema live; create schema staged;
+		create table live.plain as select 1 n, 0 next; create table staged.plain (n int);
+		create table live.parted (n int) partition by list (n);
+		create table live.one partition of live.parted for values in (1); insert into live.one values (1);
+		create table live.two as select 2 n;
+		create view live.viewed as select n from live.plain; create view live.nested as table live.viewed`
+	for _, c := range []struct {
+		table, migration string
+		survives         bool
+	}{
+		{"plain", "alter table live.plain rename to old; alter table staged.plain set schema live", false},
+		{"plain", "alter schema live rename to old; alter schema staged rename to live", false},
+		{"plain", "alter table live.plain rename n to old; alter table live.plain rename next to n", false},
+		{"parted", "alter table live.parted detach partition live.one", false},
+		{"parted", "drop table live.one", false},
+		{"parted", "alter table live.parted attach partition live.two for values in (2)", false},
+		{"nested", "truncate live.plain", false},
+		{"plain", "alter table live.plain add more int, drop next; create index on live.plain (n)", true},
+		{"parted", "truncate live.two", true},
+		{"nested", "update live.plain set n = 2", true},
+	} {
+		db.Exec("drop schema if exists live, staged, old cascade", tables)
+		var statement connectors.SharedClients
+		req := connectors.OpenRequest{Statement: statement.Of("")}
+		if _, err := readCurrent(t.Context(), Source{URL: db.URL, Table: "live.two"}, req, nil); err != nil {
+			t.Fatal(err)
+		}
+		db.Exec(c.migration)
+		got, err := readCurrent(t.Context(), Source{URL: db.URL, Table: "live." + c.table}, req, nil)
+		statement.Close()
+		if c.survives && (err != nil || !slices.Equal(got, []string{"1"})) {
+			t.Errorf("after %q, the rows are %q and the error is %v, want the earlier row", c.migration, got, err)
+		} else if !c.survives && !errors.Is(err, connectors.ErrGaveWay) {
+			t.Errorf("after %q, the rows are %q and the error is %v, want ErrGaveWay", c.migration, got, err)
+		}
+	}
+}
+
 func TestQueryNeedsOnlyThePrivilegeToSelect(t *testing.T) {
 	t.Parallel()
 	h := newHostile(t, server.Get(t))
