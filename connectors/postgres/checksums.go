@@ -137,7 +137,10 @@ func appendField(dst, value []byte) []byte {
 
 // query passes the rows of a query to visit.
 func (r *checksumReader) query(ctx context.Context, columns, rest string, visit func([][]byte) error) error {
-	build := func(a admission) boundQuery { return a.query(columns, rest) }
+	return r.run(ctx, func(a admission) boundQuery { return a.query(columns, rest) }, visit)
+}
+
+func (r *checksumReader) run(ctx context.Context, build func(admission) boundQuery, visit func([][]byte) error) error {
 	err := r.read.query(ctx, r.source.database(), r.db, build, visit)
 	if isRedefined(err) {
 		return fmt.Errorf("%v: %w", err, connectors.ErrReplan)
@@ -163,12 +166,9 @@ func (r *checksumReader) eachPart(ctx context.Context, s rowhash.Selection, use 
 	if r.sql.Table.HasRanges() {
 		return use(where)
 	}
-	var pages, partitions int64
-	err := r.db.QueryRow(ctx, `select coalesce(max(pg_relation_size(relid)), 0) / current_setting('block_size')::int8,
-		count(*) from (select relid from pg_partition_tree($1::int8::oid) union select $1::int8::oid::regclass) t`,
-		int64(r.read.catalog.OID)).Scan(&pages, &partitions)
+	pages, partitions, err := r.measure(ctx)
 	if err != nil {
-		return markTransient(fmt.Errorf("measure the table: %w", err))
+		return fmt.Errorf("measure the table: %w", err)
 	}
 	step := max(1, checksumPages/partitions)
 	for from := int64(0); ; from += step {
@@ -180,6 +180,18 @@ func (r *checksumReader) eachPart(ctx context.Context, s rowhash.Selection, use 
 			return err
 		}
 	}
+}
+
+// measure returns the pages of the largest partition, and the number of partitions including the table itself.
+// It locks all of them, so it must give way like a query of their rows.
+func (r *checksumReader) measure(ctx context.Context) (pages, partitions int64, _ error) {
+	sql := fmt.Sprintf(`select coalesce(max(pg_relation_size(relid)), 0) / current_setting('block_size')::int8, count(*)
+		from (select relid from pg_partition_tree(%d::oid) union select %[1]d::oid::regclass) t`, r.read.catalog.OID)
+	err := r.run(ctx, func(admission) boundQuery { return boundQuery{sql: sql} }, func(values [][]byte) error {
+		_, err := fmt.Sscan(string(bytes.Join(values, []byte{' '})), &pages, &partitions)
+		return err
+	})
+	return pages, partitions, err
 }
 
 // Sums implements rowhash.Reader.

@@ -100,6 +100,40 @@ func TestReadsGiveWayToAMigration(t *testing.T) {
 	}
 }
 
+// A migration locks one partition and then another, which a verification has locked meanwhile. Unless the
+// verification gives way, the server ends the deadlock by aborting the migration.
+func TestMeasuringPartitionsGivesWayToAMigration(t *testing.T) {
+	t.Parallel()
+	db, ctx := server.Get(t).Database(t), t.Context()
+	db.Exec(`create table t (id int) partition by list (id);
+		create table one partition of t for values in (1); create table two partition of t default`,
+		"alter database "+db.Name+" set deadlock_timeout = '1h'")
+	r := &checksumReader{source: Source{URL: db.URL, Table: "t"}}
+	var err error
+	if r.db, err = r.source.database().connect(ctx); err != nil {
+		t.Fatal(err)
+	}
+	defer r.Close()
+	c, err := r.source.readCatalog(ctx, r.db, "")
+	if err != nil {
+		t.Fatal(err)
+	}
+	r.use(c, rowhash.Table{Columns: []arrow.Field{field("id", arrow.PrimitiveTypes.Int32)}})
+	r.read.patience = tier.Timeout
+
+	migration := db.For(t)
+	migration.Exec("begin; lock two")
+	failure := make(chan error, 1)
+	go func() { failure <- r.eachPart(ctx, rowhash.Selection{}, func(string) error { return nil }) }()
+	tier.Wait(t, "the verification to wait", func() bool {
+		return db.Int("select count(*) from pg_locks where relation = 'two'::regclass and not granted") > 0
+	})
+	migration.Exec("lock one; commit") // Without giving way, only the verification's lock_timeout would end this.
+	if err := <-failure; err != nil {
+		t.Errorf("the verification has failed with %v", err)
+	}
+}
+
 func TestCopyWithoutAKeyGivesWayAndStartsOver(t *testing.T) {
 	t.Parallel()
 	m := newMirrorRig(t, server.Get(t), wideRows)
