@@ -23,6 +23,8 @@ const (
 	maxBlocks = (rangesAhead + 2) * (blocksPerRange + 2)
 	// connectDelay separates the starts of the connections, so that a short copy needs only one.
 	connectDelay = 100 * time.Millisecond
+	// awaitSlowJob turns off the timeouts with which a slow job would never finish a copy that cannot resume.
+	awaitSlowJob = "set local idle_in_transaction_session_timeout = 0; set local tcp_user_timeout = 0"
 )
 
 // copier reads tables on several connections that share a snapshot. Each connection claims the next
@@ -244,9 +246,7 @@ func (c *copier) claim(ctx context.Context, db *pgconn.PgConn) *keyRange {
 	}
 	if t.startsOver() {
 		c.keyless = r.ended
-		// With these timeouts, a slow job would never finish the copy.
-		const awaitJob = "set local idle_in_transaction_session_timeout = 0; set local tcp_user_timeout = 0"
-		if _, r.err = db.Exec(ctx, awaitJob).ReadAll(); r.err != nil {
+		if _, r.err = db.Exec(ctx, awaitSlowJob).ReadAll(); r.err != nil {
 			c.tables = nil
 			return r
 		}

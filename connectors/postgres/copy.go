@@ -87,6 +87,8 @@ func (f *feed) isOver(ctx context.Context, t *capture, turn *copyTurn) bool {
 	switch {
 	case !f.copying():
 		return false
+	case !turn.hasFreeSlot: // Once the log has passed this snapshot, the remaining tables would need another.
+		return false
 	case t.at.Truncate: // Its turns need no snapshots.
 		return lasted > minTurn || (f.probes.Pending() != 0 && lasted > minProbedTurn)
 	case !f.takesTurns(turn):
@@ -171,7 +173,14 @@ func (f *feed) copyRows(ctx context.Context, db *pgx.Conn, tables []*capture, tu
 		}
 		copies = append(copies, f.newTableCopy(ctx, t))
 	}
-	c, err := f.startCopier(ctx, db, copies, copyConnections)
+	connections := copyConnections
+	if !turn.hasFreeSlot { // The copy could not resume, so the server must not end any of its connections.
+		connections = 1
+		if _, err := db.Exec(ctx, awaitSlowJob); err != nil {
+			return nil, err
+		}
+	}
+	c, err := f.startCopier(ctx, db, copies, connections)
 	if err != nil {
 		return nil, err
 	}

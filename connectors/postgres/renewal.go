@@ -59,7 +59,7 @@ func (f *feed) isRenewed(ctx context.Context, turn *copyTurn) bool {
 		f.dropRenewal()
 	}
 	least := max(minRenewal, turnFactor*turn.firstBlock.Sub(turn.began))
-	if !turn.hasFreeSlot || now.Sub(turn.firstBlock) < least || now.Sub(turn.examined) < minRenewal {
+	if now.Sub(turn.firstBlock) < least || now.Sub(turn.examined) < minRenewal {
 		return false
 	}
 	turn.examined = now
