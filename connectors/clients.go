@@ -71,6 +71,13 @@ func (v *SharedClients) get(k clientKey, open func() (io.Closer, error)) (client
 	return x.client, x.err
 }
 
+// IsEmpty reports whether no client is open.
+func (v *SharedClients) IsEmpty() bool {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return len(v.opened) == 0
+}
+
 // Close closes all clients in reverse order of creation. Later requests for a client fail.
 func (v *SharedClients) Close() error {
 	v.mu.Lock()

@@ -32,6 +32,12 @@ const (
 	MaxDirectTime = 30 * time.Second
 )
 
+// MaxStall is how long any statement keeps its snapshots while its client takes no rows. It is the only limit
+// for a declared table, which a statement may read for as long as it makes progress.
+const MaxStall = time.Minute
+
+var errStalled = errors.New("the client has taken no rows for a long time")
+
 // The errors of a direct read that a client may see.
 var (
 	ErrTooSlow  = errors.New("the read has exceeded its time limit")
@@ -120,6 +126,19 @@ func NewSnapshots(ctx context.Context) *Snapshots {
 
 // Shared returns the value for connectors.OpenRequest.Statement.
 func (s *Snapshots) Shared() connectors.SharedClientFunc { return s.clients.Of("") }
+
+// AwaitClient calls send, which passes rows to the client, and ends the snapshots if that takes MaxStall.
+func (s *Snapshots) AwaitClient(send func() error) error {
+	if s.clients.IsEmpty() { // The statement reads only files so far.
+		return send()
+	}
+	stall := time.AfterFunc(MaxStall, func() { s.cancel(errStalled) })
+	defer stall.Stop()
+	return send()
+}
+
+// HasStalled reports whether AwaitClient has ended the snapshots.
+func (s *Snapshots) HasStalled() bool { return context.Cause(s.ctx) == errStalled }
 
 // Admit waits until the statement may read directly, and starts its time limit. A statement takes only one
 // slot, however often it calls Admit, so it never waits for itself.

@@ -111,3 +111,36 @@ func TestSnapshotsOfSuspendedStatementsEnd(t *testing.T) {
 		}
 	})
 }
+
+// The reads of a declared table are not admitted, and so have no time limit.
+func TestSnapshotsEndIfTheClientStalls(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var open atomic.Int32
+		s := NewSnapshots(t.Context())
+		defer s.Close()
+		expectAfter := func(pause time.Duration, snapshots int32, hasStalled bool) {
+			t.Helper()
+			err := s.AwaitClient(func() error {
+				time.Sleep(pause)
+				synctest.Wait()
+				return nil
+			})
+			if err != nil || open.Load() != snapshots || s.HasStalled() != hasStalled {
+				t.Errorf("after %v: %d snapshots, HasStalled is %t, and the error is %v", pause, open.Load(),
+					s.HasStalled(), err)
+			}
+		}
+		expectAfter(2*MaxStall, 0, false)
+		_, err := s.Shared()("db", func() (io.Closer, error) {
+			open.Add(1)
+			return fakeSnapshot{&open}, nil
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		for range 3 {
+			expectAfter(MaxStall-time.Second, 1, false)
+		}
+		expectAfter(MaxStall+time.Second, 0, true)
+	})
+}

@@ -66,12 +66,12 @@ func (x *execution) query(ctx context.Context, q *parser.Query, out Output) (int
 		if err != nil {
 			return err
 		}
-		return x.drain(ctx, flow, end, func(rows arrow.RecordBatch) error {
+		return x.databases.explainStall(x.drain(ctx, flow, end, func(rows arrow.RecordBatch) error {
 			if flow.HasEnded() { // The client may take long to fetch a sorted result.
 				x.databases.close()
 			}
-			return emit(rows)
-		})
+			return x.databases.awaitClient(func() error { return emit(rows) })
+		}))
 	})
 }
 

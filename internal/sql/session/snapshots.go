@@ -83,6 +83,23 @@ func (d *databaseReads) close() {
 	}
 }
 
+// awaitClient calls send, which passes rows to the client; see published.MaxStall.
+func (d *databaseReads) awaitClient(send func() error) error {
+	if d.snapshots == nil {
+		return send()
+	}
+	return d.snapshots.AwaitClient(send)
+}
+
+// explainStall replaces the error of a read that has lost its snapshot in awaitClient. Err may be nil.
+func (d *databaseReads) explainStall(err error) error {
+	if _, ok := errors.AsType[*inline.SourceError](err); !ok || d.snapshots == nil || !d.snapshots.HasStalled() {
+		return err
+	}
+	return problem(sqlstate.LimitExceeded, "the statement has given up its snapshot of a database, because its "+
+		"rows were not fetched for %v: run it again, and fetch them without long pauses", published.MaxStall)
+}
+
 // chooseState decides which state of each database a flow reads, and waits for its turn to read directly.
 func (x *execution) chooseState(ctx context.Context, flow *inline.Flow) error {
 	d := &x.databases

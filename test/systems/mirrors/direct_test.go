@@ -8,8 +8,10 @@ import (
 	"testing"
 
 	"github.com/sabot-stream/sabot/arrow/sqlstate"
+	"github.com/sabot-stream/sabot/connectors/all"
 	"github.com/sabot-stream/sabot/internal/sql/session"
 	"github.com/sabot-stream/sabot/internal/testutil/servertest"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 func testOneStateOfTheDatabase(t *testing.T, server *servertest.Postgres) {
@@ -90,5 +92,35 @@ func testKeysAndSnapshots(t *testing.T, server *servertest.Postgres) {
 		if e, ok := errors.AsType[*session.Error](err); !ok || e.State != sqlstate.SerializationFailure {
 			t.Errorf("@ = %q: a statement that was in the way of a migration has ended with %v", prefix, err)
 		}
+	}
+}
+
+// The reads of a declared table have no time limit, but its snapshot keeps a vacuum from removing dead rows.
+func TestStalledClientKeepsNoSnapshot(t *testing.T) {
+	tier.Full(t) // It waits for a minute.
+	t.Parallel()
+	db := servertest.StartPostgres(t).Database(t)
+	db.Exec("create table a as select 1 n")
+	sessions := session.Open(session.Options{Connectors: all.Connectors()})
+	defer sessions.Close()
+	s := sessions.Session()
+	declare := "create table a with (connector = 'postgres', url = '" + db.URL + "', table = 'a')"
+	if err := s.Run(t.Context(), "declare", declare, session.CSV(io.Discard)); err != nil {
+		t.Fatal(err)
+	}
+	// The first row is too large to be held back, so the client gets it before the second scan.
+	const query = `select repeat('x', 9000000 + n), repeat('y', 9000000 + n) from a
+		union all select '', n::text from a where n > 0`
+	client := &pausingClient{pause: func() {
+		tier.Wait(t, "the snapshot to end", func() bool {
+			return db.Int("select count(backend_xmin) from pg_stat_activity where application_name = 'sabot'") == 0
+		})
+	}}
+	err := s.Run(t.Context(), "query", query, session.CSV(client))
+	if e, ok := errors.AsType[*session.Error](err); !ok || e.State != sqlstate.LimitExceeded {
+		t.Errorf("the stalled statement has ended with %v", err)
+	}
+	if err := s.Run(t.Context(), "query", query, session.CSV(io.Discard)); err != nil {
+		t.Errorf("without a pause, the statement has ended with %v", err)
 	}
 }
