@@ -240,6 +240,8 @@ const (
 	Incident_DEAD_LETTERS  Incident_Kind = 4
 	Incident_LATE_ROWS     Incident_Kind = 5
 	Incident_SET_ASIDE     Incident_Kind = 6
+	Incident_NEW_COPY      Incident_Kind = 7 // the job has read a table or a mirror again, although nobody asked for that
+	Incident_FAILED_RESULT Incident_Kind = 8 // the job has continued without a view, a sink or a mirrored table
 )
 
 // Enum value maps for Incident_Kind.
@@ -252,6 +254,8 @@ var (
 		4: "DEAD_LETTERS",
 		5: "LATE_ROWS",
 		6: "SET_ASIDE",
+		7: "NEW_COPY",
+		8: "FAILED_RESULT",
 	}
 	Incident_Kind_value = map[string]int32{
 		"FAILURE":       0,
@@ -261,6 +265,8 @@ var (
 		"DEAD_LETTERS":  4,
 		"LATE_ROWS":     5,
 		"SET_ASIDE":     6,
+		"NEW_COPY":      7,
+		"FAILED_RESULT": 8,
 	}
 )
 
@@ -10608,7 +10614,7 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1a\n" +
 	"\bidentity\x18\x02 \x01(\tR\bidentity\x123\n" +
 	"\x06source\x18\x03 \x01(\v2\x1b.sabot.checkpoint.v1.SourceR\x06source\x125\n" +
-	"\aoutputs\x18\x04 \x03(\v2\x1b.sabot.checkpoint.v1.OutputR\aoutputs\"\xd8\x02\n" +
+	"\aoutputs\x18\x04 \x03(\v2\x1b.sabot.checkpoint.v1.OutputR\aoutputs\"\xfa\x02\n" +
 	"\bIncident\x126\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\".sabot.checkpoint.v1.Incident.KindR\x04kind\x12\x18\n" +
 	"\asubject\x18\x02 \x01(\tR\asubject\x12\x12\n" +
@@ -10617,7 +10623,7 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\x05count\x18\x05 \x01(\x03R\x05count\x12\x19\n" +
 	"\bfirst_us\x18\x06 \x01(\x03R\afirstUs\x12\x17\n" +
 	"\alast_us\x18\a \x01(\x03R\x06lastUs\x12\x14\n" +
-	"\x05nonce\x18\b \x01(\tR\x05nonce\"n\n" +
+	"\x05nonce\x18\b \x01(\tR\x05nonce\"\x8f\x01\n" +
 	"\x04Kind\x12\v\n" +
 	"\aFAILURE\x10\x00\x12\n" +
 	"\n" +
@@ -10627,7 +10633,9 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\x06OUTAGE\x10\x03\x12\x10\n" +
 	"\fDEAD_LETTERS\x10\x04\x12\r\n" +
 	"\tLATE_ROWS\x10\x05\x12\r\n" +
-	"\tSET_ASIDE\x10\x06\"G\n" +
+	"\tSET_ASIDE\x10\x06\x12\f\n" +
+	"\bNEW_COPY\x10\a\x12\x11\n" +
+	"\rFAILED_RESULT\x10\b\"G\n" +
 	"\bFailures\x12;\n" +
 	"\tincidents\x18\x01 \x03(\v2\x1d.sabot.checkpoint.v1.IncidentR\tincidents\"\x96\x01\n" +
 	"\n" +
