@@ -55,6 +55,7 @@ func applyAll(manifest *pb.Manifest, all []*applier, held []string) {
 	}
 	manifest.Epoch, manifest.Checkpointed = all[0].r.Snapshot, true
 	settleFailures(manifest, unfinished, behind)
+	endLoss(manifest)
 	// Objects are renumbered last, when every reference is in place.
 	dropUnreferenced(manifest)
 }

@@ -25,7 +25,7 @@ type Change struct {
 	Kept map[string]bool
 	// Replaced has the LastRows that readers get from the views of Build, by operator.
 	Replaced map[string]*pb.HeldRows
-	Damaged  bool // held rows may be unreadable, and are dropped
+	Damaged  []BadObject // held rows in these objects are dropped
 }
 
 // Changed returns the manifest that gives a job a new plan. It starts a new term and restarts

@@ -155,10 +155,20 @@ func FailureWarnings(failed []*pb.Result) (warnings []string) {
 
 func remedyFor(r *pb.Result) string {
 	if r.Failure.LosesInput {
-		return fmt.Sprintf("To build it from the input that remains, start the job with --rebuild %s --allow-state-loss.",
-			r.Name)
+		return fmt.Sprintf("The job does not try it again, because its earlier input may be gone: any other remedy applies "+
+			"only after you restore the savepoint that keeps its state. To build it from the input that remains instead, "+
+			"start the job with --rebuild %s --allow-state-loss.%s", r.Name, RebuildCaution(r))
 	}
 	return fmt.Sprintf("To build it again, change its query, or fix the cause and start the job with --rebuild %s.", r.Name)
+}
+
+// RebuildCaution returns a sentence that must follow the advice to accept the loss of a failed result's
+// state, with a leading space, or "".
+func RebuildCaution(r *pb.Result) string {
+	if !r.Sink {
+		return ""
+	}
+	return " A sink that appends then gets those rows a second time, unless you give it another destination."
 }
 
 // FailureReason returns the first line of the error of a failed result, and "" for any other.

@@ -30,7 +30,7 @@ func FailedSinks(manifest *pb.Manifest) map[string]*pb.OutputFailure {
 
 // IsDegraded reports whether the job of a manifest, which may be nil, continues without a result.
 func IsDegraded(manifest *pb.Manifest) bool {
-	return HasFailedResults(manifest) || FailedSinks(manifest) != nil
+	return HasFailedResults(manifest) || FailedSinks(manifest) != nil || RepeatsCopies(manifest)
 }
 
 // SinkWarnings describes the sinks that cannot publish, with their remedies. The first line of each

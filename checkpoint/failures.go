@@ -57,11 +57,14 @@ func CauseForReaders(manifest *pb.Manifest, cause string) string {
 }
 
 // FailureForReaders is CauseForReaders for the error of a failed result.
-func FailureForReaders(manifest *pb.Manifest, f *pb.ResultFailure) string {
-	if f.Cause == pb.Rejection_UNBOUND { // a client's statement is compiled without any secret
-		return f.Error
+func FailureForReaders(manifest *pb.Manifest, r *pb.Result) string {
+	if r.Failure.Cause == pb.Rejection_UNBOUND {
+		// A client's statement is compiled without any secret.
+		if p, err := PlanOf(manifest); err == nil && p.Script.ClientViews()[r.Name] {
+			return r.Failure.Error
+		}
 	}
-	return CauseForReaders(manifest, f.Error)
+	return CauseForReaders(manifest, r.Failure.Error)
 }
 
 // SumFailures returns the sum of the given changes for each hash, in ascending order. It keeps the

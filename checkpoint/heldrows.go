@@ -180,7 +180,7 @@ func carryRows(manifest *pb.Manifest, c Change) {
 		}
 	}
 	for _, r := range manifest.Results {
-		if r.Rows != nil && c.Damaged {
+		if HasDamagedRows(manifest, r, c.Damaged) {
 			r.Rows = &pb.HeldRows{}
 		}
 		maps.DeleteFunc(r.Rows.GetIndexes(), func(index string, _ *pb.Stage) bool { return !isKept[index] })

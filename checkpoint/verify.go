@@ -204,6 +204,18 @@ func (s Store) StillNeeded(ctx context.Context, bad []BadObject) ([]BadObject, e
 	return slices.DeleteFunc(bad, func(b BadObject) bool { return !named[b.Key] }), nil
 }
 
+// KeepsObjects reports whether a manifest references all stored objects of an earlier one, so that
+// garbage collection cannot have deleted any of them.
+func KeepsObjects(manifest, earlier *pb.Manifest) bool {
+	kept := objectSet(manifest)
+	for _, o := range earlier.Objects {
+		if !IsInline(o) && !kept[o.Key] {
+			return false
+		}
+	}
+	return true
+}
+
 // hasCopy reports whether the copy of a pin must exist.
 func hasCopy(p *pb.Pin) bool { return p.Written && p.Kind != pb.PinKind_CLONE }
 

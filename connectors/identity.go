@@ -167,8 +167,8 @@ const (
 // ConcernsColumn reports whether the subject of such a change is a column or a field.
 func (k ChangeKind) ConcernsColumn() bool { return k == Dropped || k == Renamed || k == Retyped }
 
-// ChangeError reports a change in another system that a job cannot follow. The engine stops the job,
-// and adds the remedy.
+// ChangeError reports a change in another system that a connector cannot follow. The engine reads a
+// captured table again if that loses nothing. Otherwise it fails the affected results, and adds the remedy.
 type ChangeError struct {
 	Kind    ChangeKind
 	Subject string // such as `table "orders"`
@@ -189,6 +189,11 @@ func Changed(kind ChangeKind, subject, detail string) error {
 // the change concerns.
 func ChangedColumn(kind ChangeKind, column, subject, detail string) error {
 	return base.WithKind(base.Invalid, &ChangeError{Kind: kind, Column: column, Subject: subject, Detail: detail})
+}
+
+// LosesLog reports whether a log no longer continues the position of any of its tables.
+func (e *ChangeError) LosesLog() bool {
+	return e.Source == "" && (e.Kind == Incomplete || e.Kind == Diverged)
 }
 
 func (e *ChangeError) Error() string {

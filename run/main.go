@@ -285,6 +285,7 @@ func optionsOf(f jobcmd.Flags, stdout, stderr io.Writer, buckets []objstore.Sche
 		Claim:           f.Claim,
 		Forget:          f.Forget,
 		AllowStateLoss:  f.AllowStateLoss,
+		NoSelfHealing:   f.NoSelfHealing,
 		Drain:           f.Drain,
 		UntilIdle:       f.UntilIdle,
 		Relist:          f.Relist,

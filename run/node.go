@@ -142,6 +142,7 @@ func (o *Options) intent() startup.Intent {
 		Flags: startup.Flags{
 			Drain:          o.Drain,
 			AllowStateLoss: o.AllowStateLoss,
+			NoSelfHealing:  o.NoSelfHealing,
 			UntilIdle:      o.UntilIdle,
 			Existing:       o.Existing,
 			Partitions:     o.Partitions,
@@ -163,6 +164,7 @@ func (o *Options) execution() node.Execution {
 		Lanes:           o.Lanes,
 		Rate:            o.Rate,
 		FailOnBadRecord: o.FailOnBadRecord,
+		NoSelfHealing:   o.NoSelfHealing,
 		Memory:          o.Memory,
 		CacheDir:        o.CacheDir,
 		CacheSize:       o.CacheSize,

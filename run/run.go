@@ -43,6 +43,9 @@ type Options struct {
 	Existing       string // policy for other runs' outputs: refuse (the default), adopt or replace
 	AllowStateLoss bool   // resume a changed job even if that drops state or positions
 	Drain          bool   // read no new input: process and publish everything committed, then stop
+	// NoSelfHealing makes the job stop if a source fails, state is damaged, or a failed result cannot be
+	// built again. By default, it copies tables again or sets the affected results aside.
+	NoSelfHealing bool
 	// Resnapshot names CDC sources that must read their tables again. The results are corrected to
 	// match.
 	Resnapshot []string

@@ -226,14 +226,13 @@ func (c *compiler) buildClientView(r *relation) bool {
 	return c.views[r] != nil
 }
 
-// checkReadable returns an error if a statement cannot read a materialized view because that has failed. A client
-// view must not bring a failed view of the script back.
+// checkReadable returns an error if a statement cannot read a materialized view because that has failed. A reader
+// must not bring a failed view back, whose new build may need consent.
 func (c *compiler) checkReadable(r *relation) error {
-	reader := c.binding[len(c.binding)-1]
-	if !reader.client.IsFromClient() || slices.Contains(c.binding, r) { // bindQuery reports a cycle
+	if slices.Contains(c.binding, r) { // bindQuery reports a cycle
 		return nil
 	}
-	isReadable := c.views[r] != nil || !slices.Contains(c.Outline.Omitted, r.name)
+	isReadable := !slices.Contains(c.Outline.Omitted, r.name)
 	if r.client.IsFromClient() && !c.surveying {
 		isReadable = c.buildClientView(r)
 	}

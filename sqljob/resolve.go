@@ -102,13 +102,17 @@ func (c catalog) resolveInScript(name []parser.Ident) (plan.Target, error) {
 	switch earlier := c.names.earlier[spelling]; {
 	case c.hasListed(earlier) || (earlier.Job != "" && mayBeJob):
 		target = earlier
-	case err != nil && mayBeJob:
+	case err != nil && mayBeJob && !c.hasMirror(earlier.Mirror): // A dropped table must not turn into a job's view.
 		target = plan.Target{Job: schema, Name: name[1].Normalized()}
 	case err != nil:
 		return target, err
 	}
 	c.names.bound[spelling] = target
 	return target, nil
+}
+
+func (c catalog) hasMirror(name string) bool {
+	return slices.ContainsFunc(c.Mirrors, func(m plan.Mirror) bool { return m.Name == name })
 }
 
 // hasListed reports whether a mirror has a relation, or has had it until it was dropped.

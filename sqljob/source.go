@@ -11,6 +11,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/base/secret"
 	"github.com/sabot-stream/sabot/internal/parser"
 	"github.com/sabot-stream/sabot/internal/plan"
+	"github.com/sabot-stream/sabot/internal/planner"
 	"github.com/sabot-stream/sabot/internal/sql/declared"
 )
 
@@ -52,7 +53,8 @@ func (s *source) report(job problems, offset int, err error) {
 			at = *located
 		}
 	}
-	job.Problem((&source{file: s.file, text: at.Source}).place(at.Offset), state.Errorf("%s\n%s", message, at.Excerpt()))
+	place := (&source{file: s.file, text: at.Source}).place(at.Offset)
+	job.Problem(place, &planner.ExcerptError{Err: state.Errorf("%s", message), Excerpt: at.Excerpt()})
 }
 
 // parse returns the statements, with their parameters replaced. A given value overrides the default from SET,

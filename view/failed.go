@@ -16,7 +16,7 @@ func (v *View) failedViews(s *version) (all []*Materialized, _ error) {
 			continue
 		}
 		m := &Materialized{Name: r.Name, view: v, snap: s}
-		m.Failure = checkpoint.FailureForReaders(s.manifest, r.Failure)
+		m.Failure = checkpoint.FailureForReaders(s.manifest, r)
 		m.Query, m.Comments = job.Script.QueryOf(r.Name), job.Script.CommentsOn(r.Name)
 		if err := m.chooseRows(r, nil); err != nil {
 			return nil, err

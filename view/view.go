@@ -258,8 +258,8 @@ func (v *View) readError(ctx context.Context, s *version, table string, err erro
 	switch {
 	case manifestErr != nil && !errors.Is(manifestErr, objstore.ErrNotFound):
 		return manifestErr
-	case manifestErr == nil && s.pin == nil && manifest.Nonce == s.manifest.Nonce, manifestErr == nil && s.pin != nil &&
-		checkpoint.PinOf(manifest, s.pin.Id) != nil:
+	case manifestErr == nil && s.pin == nil && checkpoint.KeepsObjects(manifest, s.manifest),
+		manifestErr == nil && s.pin != nil && checkpoint.PinOf(manifest, s.pin.Id) != nil:
 		return base.Damaged(fmt.Errorf("job %s at checkpoint %d: %v", s.manifest.Job, s.manifest.Epoch, err))
 	}
 	return base.WithKind(base.Retry, fmt.Errorf("read table %q of job %s at checkpoint %d: %w", table, s.manifest.Job,

@@ -331,7 +331,7 @@ func requestedSnapshot(p project) {
 	p.turn("")
 	p.db.DropSlots()
 	p.db.Exec("insert into orders values (2)")
-	p.refused("", "--resnapshot orders")
+	p.refused("--no-self-healing", "--resnapshot orders")
 	p.expect("repair j --resnapshot order", 2, "it has orders")
 	p.expect("repair j --resnapshot orders", 0, "Requested")
 	p.expect("repair", 0, "Pending")

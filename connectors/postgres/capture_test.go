@@ -42,7 +42,9 @@ const enumArray = `create type bank as enum ('a b', 'c'); create table accounts 
 func newShop(t *testing.T, setup string) *shop { return newShopOn(t, postgres.Server(t), setup) }
 
 func newShopOn(t *testing.T, server *servertest.Postgres, setup string) *shop {
-	s := &shop{Database: server.Database(t), t: t, opt: run.Options{Store: mem.New(), UntilIdle: true, Lanes: 2}}
+	// Without self-healing, a test sees which losses the connector detects, and that it reports no others.
+	opt := run.Options{Store: mem.New(), UntilIdle: true, Lanes: 2, NoSelfHealing: true}
+	s := &shop{Database: server.Database(t), t: t, opt: opt}
 	s.Exec(setup)
 	s.source = postgres.Source{URL: s.URL, Create: true}
 	s.build = func(j *sabot.Job) { s.write(s.table(j, "accounts"), "id") }

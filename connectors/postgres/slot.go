@@ -109,27 +109,22 @@ func (f *feed) restart(ctx context.Context) error {
 	return cmp.Or(f.flush(ctx), errRestart)
 }
 
-// logChanged returns the error for a table whose log is incomplete or has diverged.
+// logChanged returns the error for a log that is incomplete or has diverged. It concerns all tables
+// of the slot.
 func (t *capture) logChanged(kind connectors.ChangeKind, why string) error {
-	if kind == connectors.Diverged {
-		return t.changed(kind, "database "+t.source.database().name(), "%s", why)
+	subject := "database " + t.source.database().name()
+	if kind == connectors.Incomplete {
+		subject = "the log of " + subject
 	}
-	return t.incomplete("%s", why)
+	return connectors.Changed(kind, subject, why)
 }
 
-// skipGap handles a log that does not continue the position. It stops the job, or schedules the snapshots
+// skipGap handles a log that does not continue the position. It fails, or schedules the snapshots
 // that the user has allowed. It always returns an error, which is errRestart on success.
 func (f *feed) skipGap(ctx context.Context, kind connectors.ChangeKind, why string) error {
 	// The gap affects all tables. A request for one snapshot extends to all tables that may skip
 	// changes. For each of the others, the user must accept the loss.
 	requested := slices.ContainsFunc(f.tables, func(t *capture) bool { return t.at.Resync })
-	// The error should name a mirrored table. One that names only a query's source would fail the
-	// query's views, although the job must stop.
-	for _, t := range f.tables {
-		if t.source.takesUpserts() && t.source.mirrors() && t.at.follows() && !t.SkipLost && !requested {
-			return t.logChanged(kind, why)
-		}
-	}
 	for _, t := range f.tables {
 		switch {
 		case !t.at.follows():

@@ -381,7 +381,7 @@ func TestLostChanges(t *testing.T) {
 			c, err = f.next(10 * time.Second)
 		}
 		if err == nil || !strings.Contains(err.Error(), why) ||
-			!strings.Contains(s.Capabilities().Advise(err).Error(), "--resnapshot public.customers") {
+			!strings.Contains(s.Capabilities().Advise(err, "customers").Error(), "--resnapshot customers") {
 			t.Fatalf("error %v, want one with %q and the way out", err, why)
 		}
 		f.close()

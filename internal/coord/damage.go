@@ -5,6 +5,7 @@ import (
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 )
 
@@ -18,6 +19,14 @@ type damageChange struct {
 func (m *Machine) Verified(damage *pb.Damage, now time.Time) {
 	m.damage = &damageChange{damage}
 	m.advance(now)
+}
+
+// RebuildDamaged ends the term if the next start can replace the damaged state of some operators.
+// Otherwise the job continues until it needs that state.
+func (m *Machine) RebuildDamaged(rejections []*pb.Rejection, now time.Time) {
+	if m.end == nil && checkpoint.CopyWait(m.manifest, now) == 0 && m.canSetAside(rejections) {
+		m.setAside(rejections, "the job's state is damaged")
+	}
 }
 
 // recordDamage puts a pending result into the next manifest, and reports whether that changes it.

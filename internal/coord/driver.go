@@ -114,6 +114,7 @@ type Driver struct {
 	replan    atomic.Pointer[Replan] // as in End
 	listings  listingHealth
 	started   chan struct{} // closed when the machine accepts calls
+	suspected chan struct{} // holds a token if a reader has met damage; see SyncRequest.Verify
 	completed atomic.Pointer[completion]
 
 	listeners atomic.Pointer[map[string]string] // see Listeners
@@ -142,6 +143,8 @@ func NewDriver(opt Options, store *checkpoint.Store) *Driver {
 		calls:   make(chan func(*Machine, time.Time)),
 		done:    make(chan struct{}),
 		started: make(chan struct{}),
+
+		suspected: make(chan struct{}, 1),
 	}
 	d.completed.Store(&completion{next: make(chan struct{})})
 	return d
@@ -229,6 +232,7 @@ func (d *Driver) Run(ctx context.Context, body *pb.Manifest, expected objstore.V
 	verify := newVerifier(d.store, d.opt, d.manifest.Load)
 	goroutines.Go(func() { verify.run(inner) })
 	del := newDeleter(d.store, d.opt.Clock, d.opt.Log, d.manifest.Load)
+	goroutines.Go(func() { verify.readOnSuspicion(inner, d.suspected) })
 	del.listed = verify.check
 	goroutines.Go(func() { del.run(inner) })
 	// A process may delete only after it has committed its term. If begin has deferred that commit,

@@ -57,9 +57,11 @@ func (l *loop) run(ctx context.Context) error {
 	defer l.listeners.Store(nil)
 	for {
 		// Act before waiting, because the next input may be the result of one of these actions.
-		if end := l.act(ctx, l.m.Ready()); end != nil {
+		ready := l.m.Ready()
+		if end := l.act(ctx, ready); end != nil {
 			l.replan.Store(end.Replan)
-			if end.Replan != nil && l.m.commit != nil {
+			// A commit that the machine has requested along with the end is never begun.
+			if end.Replan != nil && l.m.commit != nil && ready.Commit == nil {
 				// A canceled write might take effect later, and so fence off the next term.
 				select {
 				case err := <-l.commits:
@@ -103,6 +105,7 @@ func (l *loop) run(ctx context.Context) error {
 			l.m.CopyDone(c.pin, c.err, l.opt.Clock.Now())
 		case <-l.verify.changed:
 			l.m.Verified(l.verify.result(), l.opt.Clock.Now())
+			l.m.RebuildDamaged(l.verify.damagedOperators(), l.opt.Clock.Now())
 		case x := <-l.found:
 			l.m.Discovered(l.opt.Clock.Now(), x...)
 		case <-due:

@@ -19,6 +19,9 @@ import (
 type SyncRequest struct {
 	Wait time.Duration // how long to wait for the round before answering with Waiting
 	Edit bool          // a request is pending, so the round also runs the discoveries with OnlyEdits
+	// Verify is set if a reader has met a damaged object. The job then verifies the checksums of its
+	// state in the background, since it may never read that object itself.
+	Verify bool
 	// Ticket is SyncReply.Ticket if the call continues to wait for the same sync, and is otherwise
 	// empty. Without it, each call waits for a new round, which a slow job may never finish in
 	// time. The ticket of another term is ignored.
@@ -68,6 +71,9 @@ func (d *Driver) complete(m *Machine) {
 // r.Wait. If the term ends first, the error is of kind Retry, and the caller should ask the next
 // leader. Sync is safe for concurrent use, also before Run.
 func (d *Driver) Sync(ctx context.Context, r SyncRequest) (SyncReply, error) {
+	if r.Verify {
+		base.Signal(d.suspected)
+	}
 	timeout := d.opt.Clock.NewTimer(r.Wait)
 	defer timeout.Stop()
 	select {

@@ -29,7 +29,7 @@ const (
 // is reported before a restart needs them. It lists the job's objects and reads none.
 //
 // One listing covers a thousand objects. Reading their checksums would find more damage, but its
-// cost would grow with the size of the state.
+// cost would grow with the size of the state, so the verifier does that only if a reader asks for it.
 type verifier struct {
 	store    *checkpoint.Store
 	opt      Options
@@ -37,11 +37,12 @@ type verifier struct {
 	changed  chan struct{}       // holds a token when the result has changed
 	started  chan struct{}       // closed after any verification that is due at the start
 
-	mu       sync.Mutex
-	damage   *pb.Damage
-	at       time.Time // of the last verification, or of the start
-	requests int64     // of the process, at that time
-	cost     int64     // requests of the last verification
+	mu         sync.Mutex
+	damage     *pb.Damage
+	rejections []*pb.Rejection // of the operators whose state is damaged
+	at         time.Time       // of the last verification, or of the start
+	requests   int64           // of the process, at that time
+	cost       int64           // requests of the last verification
 }
 
 func newVerifier(store *checkpoint.Store, opt Options, manifest func() *pb.Manifest) *verifier {
@@ -114,13 +115,49 @@ func (v *verifier) check(ctx context.Context, manifest *pb.Manifest, inventory *
 	} else if len(bad) < found {
 		v.opt.Log.Warn("the job's plan was missing from the bucket or damaged, and has been written again")
 	}
+	v.report(manifest, bad)
+}
+
+// readOnSuspicion verifies the checksums of all state after each token, until ctx is done. Readers
+// cause these tokens, so it spends at most a tenth of its time on them.
+func (v *verifier) readOnSuspicion(ctx context.Context, suspected <-chan struct{}) {
+	for {
+		select {
+		case <-suspected:
+		case <-ctx.Done():
+			return
+		}
+		manifest, began := v.manifest(), v.opt.Clock.Now()
+		bad, err := checkpoint.NewVerifier(*v.store, checkpoint.Unlimited).Check(ctx, manifest)
+		if err == nil {
+			bad, err = v.store.StillNeeded(ctx, bad)
+		}
+		if err != nil {
+			v.opt.Log.Info("could not verify the job's state", "error", err)
+		} else if len(bad) > 0 { // An empty result says nothing about the objects of savepoints.
+			v.report(manifest, bad)
+		}
+		if v.opt.Clock.Sleep(ctx, max(minVerifyGap, 9*v.opt.Clock.Now().Sub(began))) != nil {
+			return
+		}
+	}
+}
+
+// report makes the bad objects of a manifest the result.
+func (v *verifier) report(manifest *pb.Manifest, bad []checkpoint.BadObject) {
 	if len(bad) > 0 {
 		v.opt.Log.Error("the job's bucket is damaged; restore the objects, or run sabot recover",
 			"objects", len(bad), "example", bad[0].String())
 	}
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	if damage := checkpoint.SummarizeDamage(bad); !proto.Equal(damage, v.damage) {
+	v.rejections = nil
+	for _, operator := range checkpoint.DamagedOperators(manifest, bad) {
+		r := checkpoint.NewRejection(operator, pb.Rejection_DAMAGED_STATE, checkpoint.DescribeBad(bad))
+		v.rejections = append(v.rejections, r)
+	}
+	// Known damage is reported again, because its rebuild may have had to wait.
+	if damage := checkpoint.SummarizeDamage(bad); !proto.Equal(damage, v.damage) || v.rejections != nil {
 		v.damage = damage
 		base.Signal(v.changed)
 	}
@@ -141,4 +178,12 @@ func (v *verifier) result() *pb.Damage {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	return v.damage
+}
+
+// damagedOperators returns a rejection for each operator whose state the last verification has
+// found damaged.
+func (v *verifier) damagedOperators() []*pb.Rejection {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return v.rejections
 }

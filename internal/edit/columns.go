@@ -3,9 +3,11 @@ package edit
 import (
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/internal/plan"
 )
 
@@ -114,6 +116,35 @@ func (d *digester) typeClass(source *plan.Node, column string) string {
 	return name
 }
 
+// earliestEnums returns digester.earliestEnum. Of the enums to which the stored plan casts, that
+// function picks the one with the fewest labels that are all among those of its argument. If there
+// is none, it returns the argument.
+func earliestEnums(stored *digester) func(string) string {
+	casts := sync.OnceValue(func() (names []string) {
+		collector := stored.with(stored.graph, stored.functions)
+		collector.earliestEnum = func(name string) string {
+			names = append(names, name)
+			return name
+		}
+		for _, n := range stored.Nodes {
+			collector.rows(n)
+			for _, c := range n.Columns {
+				collector.column(n, c.Name)
+			}
+		}
+		slices.Sort(names)
+		return slices.Compact(names)
+	})
+	return func(name string) string {
+		for _, earlier := range casts() {
+			if operator.ContainsNamed(earlier, name) {
+				name = earlier
+			}
+		}
+		return name
+	}
+}
+
 // accumulator identifies the state of aggregate k of n, given the rows that it has seen.
 func (d *digester) accumulator(n *plan.Node, k int) digest {
 	if n.Over == nil && d.hides(n, 0) {
@@ -135,6 +166,13 @@ func (d *digester) expression(n *plan.Node, e plan.Expr) digest {
 	var operands []digest
 	for _, arg := range e.Args {
 		operands = append(operands, d.expression(n, arg))
+	}
+	// The rows of a stream remain right if an enum gains a label: a cast to that label has failed so
+	// far, and a failed row of a stream is never retracted.
+	isEnumCast := e.Op == plan.OpCast && !e.Try && strings.HasPrefix(e.Type, "enum(")
+	mayRetract := func(x *plan.Node) bool { return capturesTable(x) || (x != n && x.Changelog) }
+	if isEnumCast && d.earliestEnum != nil && d.upstream(n, mayRetract) == nil {
+		e.Type = d.earliestEnum(e.Type)
 	}
 	result := digestOfExpr(&e, operands)
 	if !d.ignoresRows {

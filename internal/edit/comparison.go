@@ -74,6 +74,7 @@ func compare(manifest *pb.Manifest, storedPlan *plan.Plan, next *planner.Graph, 
 		}
 		return slices.ContainsFunc(facts.Resnapshot, isSameTable)
 	}}
+	options.earliestEnum = earliestEnums(options.with(stored, ofStored))
 	c.stored, c.next = options.with(stored, ofStored), options.with(written, ofNext)
 	c.unrebuilt = options.with(written, ofNext)
 	c.heirs = findHeirs(options.with(stored, ofStored), options.with(written, ofNext))
@@ -158,7 +159,7 @@ func (c *comparison) isReread(s *plan.Node) bool {
 	if !slices.Contains(c.facts.Resnapshot, s.Name) || !capturesTable(s) {
 		return false
 	}
-	return s.Source.Capture.Events || c.facts.Damaged
+	return s.Source.Capture.Events || len(c.facts.Damaged) > 0
 }
 
 // provider returns the node of the next plan that has the connector or the code of a stored node, or nil.

@@ -18,7 +18,7 @@ func (c *comparison) storedSink(n *plan.Node) *plan.Node {
 	if s := c.stored.named[n.Name]; s != nil && s.Sink != nil {
 		return s
 	}
-	if holdsResult(n) { // its record of the published rows is stored under its name
+	if HoldsResult(n) { // its record of the published rows is stored under its name
 		return nil
 	}
 	return c.predecessor(n)

@@ -31,9 +31,9 @@ type Facts struct {
 	Retyped    []string // the tables whose new sources must not reuse state, which has outdated values
 	Rebuild    []string // the views that are built again on request
 	SetAside   []string // the stored results that have just failed, by node; removing them loses nothing
-	// Damaged is set if state cannot be read. The results of the tables in Resnapshot are then built again
-	// instead of corrected.
-	Damaged bool
+	// Damaged lists the objects that cannot be read. If there are any, the results of the tables in
+	// Resnapshot are built again instead of corrected.
+	Damaged []checkpoint.BadObject
 	// ReplacesOutput is set if the user prefers building a sink again to keeping the rows of other writers.
 	ReplacesOutput bool
 	Discovers      func(source *plan.Node) bool // reports whether its splits may change without the job changing

@@ -63,6 +63,8 @@ type digester struct {
 	functions map[*plan.Node]function // of the nodes that run Go code
 	// isRetyped reports whether a source adopts new types, in which even the labels of an enum count.
 	isRetyped func(source *plan.Node) bool
+	// earliestEnum maps the name of an enum to the one that represents it in casts; see earliestEnums.
+	earliestEnum func(name string) string
 	// isUnique reports whether the rows of a node must differ from every digest of another plan. It
 	// may be nil.
 	isUnique func(*plan.Node) bool

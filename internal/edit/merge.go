@@ -172,7 +172,7 @@ func (m *merger) isBuilt(sink *plan.Node) bool {
 	switch was := m.earlierSink(sink); {
 	case sink.IsMirrored() || sink.Sink.BeginsNow || m.continuing[sink]:
 		return false
-	case holdsResult(sink):
+	case HoldsResult(sink):
 		return true
 	case was != nil:
 		return m.awaitsFinalRows(was)
@@ -180,8 +180,8 @@ func (m *merger) isBuilt(sink *plan.Node) bool {
 	return sink.Sink.GetsEarlierRows
 }
 
-// holdsResult reports whether the rows of a sink can be replaced when its query changes.
-func holdsResult(sink *plan.Node) bool {
+// HoldsResult reports whether the rows of a sink can be replaced when its query changes.
+func HoldsResult(sink *plan.Node) bool {
 	if sink.Sink.GetsEarlierRows {
 		return sink.Sink.EqualsQuery
 	}

@@ -59,12 +59,19 @@ func (r *reporter) schemaOf(sink string) []byte {
 // waitingOutputs returns the outputs that are open, or closed but not published. It omits the parts of builds
 // and copies that the merged plan does not continue.
 func (r *reporter) waitingOutputs(recopied map[string]bool) (all []*pb.Output) {
+	// A failed sink cannot finish replacing its rows. Its next build replaces them all anyway.
+	abandonsReplacement := map[string]bool{}
+	for _, o := range r.manifest.Outputs {
+		if checkpoint.Reconciles(o) && r.plan.named[o.Sink] == nil && slices.Contains(r.facts.SetAside, o.Sink) {
+			abandonsReplacement[o.Sink] = true
+		}
+	}
 	for _, o := range r.manifest.Outputs {
 		n, s := r.plan.named[o.Sink], r.stored.named[o.Sink]
 		isPartOfBuild := !o.Closed && o.JobWide && checkpoint.Building(r.manifest, o.Sink)
 		abandonsBuild := isPartOfBuild && (n == nil || r.plan.of(n).stored == nil)
 		abandonsCopy := recopied[o.Sink] || (s != nil && s.IsMirrored() && n == nil)
-		if !abandonsBuild && !abandonsCopy {
+		if !abandonsBuild && !abandonsCopy && !abandonsReplacement[o.Sink] {
 			all = append(all, o)
 		}
 	}

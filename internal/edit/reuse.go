@@ -74,7 +74,7 @@ func (m *merger) unpairReaders() {
 // followsBuiltView reports whether a result switches to the new rows of a view. A sink that appends would get these
 // rows a second time, so it switches only if it looks them up.
 func (m *merger) followsBuiltView(result *plan.Node) bool {
-	if result.Sink == nil || holdsResult(result) {
+	if result.Sink == nil || HoldsResult(result) {
 		return true
 	}
 	looksUp := func(n *plan.Node) bool { return n.JoinsCurrentRows() && m.readsBuiltView[n.Inputs[1]] }
@@ -153,7 +153,7 @@ func (m *merger) isSameSink(n, s *plan.Node) bool {
 		return false
 	}
 	// A plain copy has no record of its rows, so only its source can fill another destination.
-	if n.Sink.Identity != s.Sink.Identity && holdsResult(n) && isPlainCopy(m.stored.skipSteps(s)) && !m.manifest.Cloned {
+	if n.Sink.Identity != s.Sink.Identity && HoldsResult(n) && isPlainCopy(m.stored.skipSteps(s)) && !m.manifest.Cloned {
 		return false
 	}
 	if n.Sink.Statement != "" && n.Sink.Statement == s.Sink.Statement {
@@ -161,7 +161,7 @@ func (m *merger) isSameSink(n, s *plan.Node) bool {
 	}
 	in, was := m.next.input(n, 0), m.stored.input(s, 0)
 	next := m.next
-	if !holdsResult(n) { // a sink that appends cannot be built again together with a view
+	if !HoldsResult(n) { // a sink that appends cannot be built again together with a view
 		next = m.unrebuilt
 	}
 	if !slices.Equal(columnNames(in), columnNames(was)) || next.rows(in) != m.stored.rows(was) {

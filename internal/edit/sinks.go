@@ -104,7 +104,7 @@ func (r *reporter) sink(n *plan.Node, x *result, waiting []*pb.Output) {
 	isNew := s == nil || s.Sink == nil
 	hasMoved := !isNew && s.Sink.Identity != n.Sink.Identity && !r.manifest.Cloned
 	suspended := r.resume(n.Name, n.Sink.Identity).GetOutputs()
-	if x.rule == built && holdsResult(n) { // the rows that an earlier sink had yet to publish are obsolete
+	if x.rule == built && HoldsResult(n) { // the rows that an earlier sink had yet to publish are obsolete
 		suspended = nil
 	}
 	for _, o := range suspended {
@@ -119,7 +119,7 @@ func (r *reporter) sink(n *plan.Node, x *result, waiting []*pb.Output) {
 		r.note(n, "", Drain, "%s before it publishes to %s", pending(waiting, s.Sink.Identity), n.Sink.Identity)
 	case !r.truncates(r.plan, x) && slices.ContainsFunc(waiting, func(o *pb.Output) bool { return !canPublish(n, o) }):
 		r.note(n, "", Drain, "%s with the old columns", pending(waiting, ""))
-	case x.rule == built && holdsResult(n):
+	case x.rule == built && HoldsResult(n):
 		r.builtSink(n, x)
 	case x.was == nil:
 		r.checkDestination(n, x)
@@ -192,10 +192,10 @@ func (r *reporter) continuedSink(n *plan.Node, x *result) {
 		r.note(n, "", Changed, "it continues where %q was", r.ofStored.of(x.was, nil).name)
 	case x.rule == reused:
 		r.note(n, "", Kept, "%s", progressOf(r.manifest, n))
-	case !holdsResult(n):
+	case !HoldsResult(n):
 		r.note(n, "", Changed, "its query has changed, which applies from %s on", r.since())
 	}
-	if x.rule != continued || !holdsResult(n) {
+	if x.rule != continued || !HoldsResult(n) {
 		return
 	}
 	r.note(n, "", Changed, "its destination will not have exactly the rows of the new query, which applies from %s on",

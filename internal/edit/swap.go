@@ -156,7 +156,7 @@ func (m *merger) hasPublished(sink *plan.Node) bool {
 
 // replacesRows reports whether a sink is built again, although its destination has its earlier rows.
 func (m *merger) replacesRows(r *result) bool {
-	return r.rule == built && r.node.Sink != nil && holdsResult(r.node) && m.hasPublished(r.node)
+	return r.rule == built && r.node.Sink != nil && HoldsResult(r.node) && m.hasPublished(r.node)
 }
 
 // truncates reports whether the destination of a sink is emptied when its build ends. Deleting only the
@@ -311,7 +311,7 @@ func (m *merger) startsHidden(p *merged, r *result, build *pb.Build) bool {
 		backfill, _ := p.IndexInputs(n)
 		return slices.ContainsFunc(build.Backfills, func(b *pb.Backfill) bool { return b.Operator == backfill.Name })
 	case n.Sink != nil:
-		return m.truncates(p, r) || (holdsResult(n) && len(p.tables[n.Name]) > 0)
+		return m.truncates(p, r) || (HoldsResult(n) && len(p.tables[n.Name]) > 0)
 	}
 	return true
 }

@@ -26,7 +26,7 @@ func (m *merger) emitted(p *merged) emitted {
 			functions[n] = m.stored.functions[x.stored]
 		}
 	}
-	options := digester{isRetyped: m.stored.isRetyped, fromState: true}
+	options := digester{isRetyped: m.stored.isRetyped, earliestEnum: m.stored.earliestEnum, fromState: true}
 	e := emitted{options.with(m.stored.graph, m.stored.functions), options.with(p.graph, functions)}
 	e.merged.isUnique = p.startsEmpty
 	return e

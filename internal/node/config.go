@@ -100,6 +100,7 @@ type Execution struct {
 	Lanes           int
 	Rate            int
 	FailOnBadRecord bool
+	NoSelfHealing   bool
 	Memory          int64
 	CacheDir        string
 	CacheSize       int64

@@ -66,7 +66,8 @@ func (e *executor) newWorker(c worker.Config, graph *planner.Graph) *worker.Work
 	c.CanSetAside = func(ctx context.Context, rejections []*pb.Rejection) bool {
 		// The worker of a cluster has only its own part of the manifest. After an error, it asks again.
 		manifest, _, err := h.store.Read(ctx)
-		return err == nil && startup.Containment{Plan: graph.Plan}.CanSetAside(manifest, rejections)
+		containment := startup.Containment{Plan: graph.Plan, NoSelfHealing: e.NoSelfHealing}
+		return err == nil && containment.CanSetAside(manifest, rejections)
 	}
 	c.Outage = h.activity.watch.Outage
 	w := worker.New(c)

@@ -80,7 +80,7 @@ func (l *leader) newTerm(start startup.Start, tune func(*coord.Options)) term {
 		}
 	}
 	if !l.Flags.Drain { // it cannot change the plan
-		opt.Containment = startup.Containment{Plan: start.Graph.Plan}
+		opt.Containment = startup.Containment{Plan: start.Graph.Plan, NoSelfHealing: l.Flags.NoSelfHealing}
 	}
 	if l.Flags.Invocation {
 		opt.Invocation, opt.Unchecked = start.Resumes() && !start.MustCommit, start.Last.Manifest
@@ -217,9 +217,10 @@ func (l *leader) discoveries(start startup.Start) (all []coord.Discovery) {
 	return all
 }
 
-// lookForRequests ends the term if requests are pending.
+// lookForRequests ends the term if requests are pending, or a failed result is due for another build.
 func (l *leader) lookForRequests(ctx context.Context, manifest *pb.Manifest, _ bool) ([]checkpoint.Listing, error) {
-	if !startup.HasRequests(ctx, l.starter.env, manifest) {
+	isDue := startup.IsRetryDue(l.Flags, manifest, l.host.Clock.Now())
+	if !isDue && !startup.HasRequests(ctx, l.starter.env, manifest) {
 		return nil, nil
 	}
 	l.hasRequests.Store(true)

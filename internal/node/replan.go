@@ -3,8 +3,10 @@ package node
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
+	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/startup"
 )
@@ -49,7 +51,9 @@ func (l *leader) replanning(ctx context.Context, runTerm func() (Outcome, error)
 				"catch up; nothing is lost, and the next run continues from the last checkpoint"))
 		}
 		wait := min(firstReplanWait<<min(futile, 4), lastReplanWait)
-		if outcome.replan.Rejections != nil && futile == 0 { // the other results must not wait
+		// The other results must not wait. The copies after a lost log have a backoff of their own.
+		losesLog := func(r *pb.Rejection) bool { return r.Cause == pb.Rejection_LOST_LOG }
+		if all := outcome.replan.Rejections; all != nil && (futile == 0 || slices.ContainsFunc(all, losesLog)) {
 			wait = 0
 		}
 		if err := l.pause(ctx, wait); err != nil {

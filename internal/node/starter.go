@@ -200,7 +200,7 @@ func (s *starter) endTerm(replan *coord.Replan, p *plan.Plan, last *pb.Manifest)
 	if replan != nil {
 		failed = replan.Rejections
 	}
-	s.next = s.next.NextTerm(failed, p, last)
+	s.next = s.next.NextTerm(failed, startup.Containment{Plan: p, NoSelfHealing: s.flags.NoSelfHealing}, last)
 }
 
 // outcome returns the Outcome of a committed manifest, which may be nil.

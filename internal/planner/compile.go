@@ -57,6 +57,8 @@ type Compilation struct {
 	sinks    map[*plan.Node]plan.SinkSpec
 	atEnd    []func()
 	problems []error
+	building *plan.Node           // of the outline
+	mistakes map[*plan.Node]error // the first problem of each node of the outline
 	rejected ClientErrors
 	inputs   inputs
 }
@@ -67,8 +69,8 @@ func IsDeferred(outline *plan.Plan) bool {
 }
 
 // Compile returns the logical plan of an outline, with the operators of its deferred parts. It modifies neither the
-// outline nor the earlier plan. An error of kind Invalid lists the mistakes of all parts. If only the statements of
-// clients have mistakes, it wraps ClientErrors.
+// outline nor the earlier plan. An error of kind Invalid lists the mistakes of all parts. It wraps
+// *ProgramErrors, or ClientErrors if only the statements of clients have mistakes.
 //
 // It describes only the sources that the parts read, and uses the columns that the earlier plan records for them. The
 // operators of the outline that no part reads stay as they are written. Bind then adds all nodes to another builder,
@@ -82,6 +84,8 @@ func Compile(outline *plan.Plan, start Start) (*plan.Plan, error) {
 		built:   make([]*plan.Node, len(outline.Nodes)),
 		sinks:   map[*plan.Node]plan.SinkSpec{},
 		inputs:  newInputs(),
+
+		mistakes: map[*plan.Node]error{},
 	}
 	c.Plan.Connectors = map[string]plan.Connector{}
 	c.Builder = NewBuilder(c.knownColumns)
@@ -95,10 +99,11 @@ func Compile(outline *plan.Plan, start Start) (*plan.Plan, error) {
 		}
 	}
 	for id, n := range outline.Nodes {
+		c.building = n
 		c.built[id] = c.build(n, isRead[id])
 	}
 	if len(c.problems) > 0 {
-		return nil, base.WithKind(base.Invalid, errors.Join(c.problems...))
+		return nil, base.WithKind(base.Invalid, &ProgramErrors{errors.Join(c.problems...), c.failedResults()})
 	}
 	if len(c.rejected) > 0 {
 		return nil, base.WithKind(base.Invalid, c.rejected)
@@ -152,8 +157,14 @@ func (c *Compilation) AtEnd(f func()) { c.atEnd = append(c.atEnd, f) }
 // Report records an error of the builder, which has a location. It ignores nil, and the repetition of an error that
 // several parts have met.
 func (c *Compilation) Report(err error) {
+	if err == nil {
+		return
+	}
+	if c.mistakes[c.building] == nil {
+		c.mistakes[c.building] = err
+	}
 	isKnown := func(other error) bool { return other.Error() == err.Error() }
-	if err != nil && !slices.ContainsFunc(c.problems, isKnown) {
+	if !slices.ContainsFunc(c.problems, isKnown) {
 		c.problems = append(c.problems, err)
 	}
 }

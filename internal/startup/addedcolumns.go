@@ -1,7 +1,6 @@
 package startup
 
 import (
-	"encoding/json"
 	"fmt"
 	"slices"
 
@@ -21,16 +20,15 @@ import (
 
 // followsMigration reports whether the job itself has decided to read the table of a source again.
 func (in Intent) followsMigration(stored *plan.Plan, source *plan.Node) bool {
-	return source.Source != nil && slices.ContainsFunc(in.remedied, func(r *pb.Rejection) bool {
-		return stored.TableReadBy(r.Operator) == source.TableName()
-	})
+	if source.Source == nil {
+		return false
+	}
+	isRemedied := func(r *pb.Rejection) bool { return stored.TableReadBy(r.Operator) == source.TableName() }
+	return slices.ContainsFunc(in.remedied, isRemedied) || slices.Contains(in.damagedTables, source.TableName())
 }
 
 // wideningError refuses a snapshot that would make a result read an added column.
-type wideningError struct {
-	table, column string
-	isOfClient    bool // the result is a client view, which must not stop the job
-}
+type wideningError struct{ table, column string }
 
 func (e wideningError) Error() string {
 	return fmt.Sprintf("a new snapshot would add column %q of table %q to results that do not read it yet. To accept "+
@@ -107,8 +105,7 @@ func (in Intent) checkNotWidened(stored, next *plan.Plan) error {
 		for _, earlier := range recorded {
 			for _, column := range addedColumns(earlier, now) {
 				if q := newReaderOf(stored, next, input.Table, namesOf(column, now, recorded)); q != nil {
-					isOfClient := next.Script.ClientViews()[q.Name]
-					return base.WithKind(base.Invalid, wideningError{n.TableName(), column, isOfClient})
+					return base.WithKind(base.Invalid, wideningError{n.TableName(), column})
 				}
 			}
 		}
@@ -116,47 +113,45 @@ func (in Intent) checkNotWidened(stored, next *plan.Plan) error {
 	return nil
 }
 
-// checkRetriesNotWidened returns planner.ClientErrors for the failed client views that next builds
-// again unasked, although * has gained a column of a captured table. last may be nil.
-func (in Intent) checkRetriesNotWidened(last *pb.Manifest, next *plan.Plan) error {
-	if len(in.Resnapshot) > 0 && in.remedied == nil {
+// widenedRetries returns an error for each failed result that next builds again unasked, although *
+// has gained a column of a captured table. last may be nil.
+func (in Intent) widenedRetries(last *pb.Manifest, stored, outline, next *plan.Plan) map[planner.Result]string {
+	if in.asksForSnapshot() {
 		return nil
 	}
-	var mistakes planner.ClientErrors
+	widened := map[planner.Result]string{}
 	for _, r := range checkpoint.FailedResults(last) {
-		i := slices.IndexFunc(next.Script, func(s plan.Statement) bool { return s.View == r.Name && s.IsFromClient() })
-		if i < 0 || slices.Contains(in.Rebuild, r.Name) || slices.Contains(in.clients.touched, r.Name) {
+		isEdited := hasOtherDefinition(r, outline)
+		if !r.Sink {
+			isEdited = stored.Script.QueryOf(r.Name) != next.Script.QueryOf(r.Name)
+		}
+		isAsked := isEdited || slices.Contains(in.Rebuild, r.Name) || slices.Contains(in.clients.touched, r.Name)
+		if isAsked || r.Failure.Columns == nil {
 			continue
 		}
-		if column := gainedColumn(r, next); column != "" {
-			text := fmt.Sprintf("* would gain the column %q, which the view did not have when it failed. "+
-				"To accept that, replace the view", column)
-			mistakes = append(mistakes, planner.ClientError{Statement: next.Script[i], Refusal: plan.Refusal{Message: text}})
-		}
-	}
-	if mistakes == nil {
-		return nil
-	}
-	return mistakes
-}
-
-// gainedColumn returns a column that a failed view lacks, but gets through * in a plan, or "".
-func gainedColumn(failed *pb.Result, next *plan.Plan) string {
-	var was plan.Node
-	if json.Unmarshal(failed.Rows.GetEarlier().GetNode(), &was) != nil {
-		return ""
-	}
-	for _, r := range next.Relations {
-		if r.ID != plan.MaterializedRelation.ID(failed.Name) || r.Stars == nil {
-			continue
-		}
-		for _, c := range r.Columns {
-			if !slices.ContainsFunc(was.View.Visible(), func(old plan.PublishedColumn) bool { return old.Name == c.Name }) {
-				return c.Name
+		for _, column := range columnsWithStar(next, r) {
+			if !slices.Contains(r.Failure.Columns, column) {
+				widened[resultOf(r)] = fmt.Sprintf("* would gain the column %q, which the %s did not have when it "+
+					"failed. To accept that, replace the %[2]s or rebuild it", column, checkpoint.KindOfResult(r))
+				break
 			}
 		}
 	}
-	return ""
+	return widened
+}
+
+// columnsWithStar returns pb.ResultFailure.Columns for a result of a plan.
+func columnsWithStar(p *plan.Plan, r *pb.Result) (columns []string) {
+	kind := plan.MaterializedRelation
+	if r.Sink {
+		kind = plan.SinkRelation
+	}
+	if relation := p.Relation(kind.ID(r.Name)); relation != nil && relation.Stars != nil {
+		for _, c := range relation.Columns {
+			columns = append(columns, c.Name)
+		}
+	}
+	return columns
 }
 
 // namesOf returns the name of a column in now, followed by its names in earlier schemas.

@@ -12,6 +12,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/control/request"
 	"github.com/sabot-stream/sabot/internal/plan"
+	"github.com/sabot-stream/sabot/internal/planner"
 )
 
 // Attempt is everything but the flags that a start takes into account. If an attempt fails, After
@@ -36,11 +37,12 @@ type Attempt struct {
 	unreadable         error // why the manifest is only good for starting over
 
 	retry      []string                 // see Intent.Retry
+	due        []*pb.Result             // see dueInTerm
 	refusals   map[string]*plan.Refusal // of the statements of clients, by id
 	oneRequest bool                     // apply at most one of these, to find out which is to blame
 	blamed     []blamedRepair
 	findings   findings
-	misfits    map[string]string // see Intent.misfits
+	misfits    map[planner.Result]string // see Intent.misfits
 }
 
 // findings are the conclusions of earlier attempts about failed results. They depend on the repairs
@@ -63,10 +65,10 @@ const (
 func (r remedy) readsTables() bool { return r == newSources || r == newSnapshots }
 
 // NextTerm returns the first attempt of the start that follows a term. failed lists the errors that
-// have ended the term, p is its plan, and last is its last manifest.
-func (a Attempt) NextTerm(failed []*pb.Rejection, p *plan.Plan, last *pb.Manifest) Attempt {
-	mayRecover := slices.ContainsFunc(failed, func(r *pb.Rejection) bool { return hasRemedy(p, last, r) })
-	areVital := mayRecover && !Containment{Plan: p}.CanSetAside(last, failed)
+// have ended the term, c has its plan, and last is its last manifest.
+func (a Attempt) NextTerm(failed []*pb.Rejection, c Containment, last *pb.Manifest) Attempt {
+	mayRecover := slices.ContainsFunc(failed, func(r *pb.Rejection) bool { return c.hasRemedy(last, r) })
+	areVital := mayRecover && !c.CanSetAside(last, failed)
 	return Attempt{Failed: failed, areVital: areVital, failedBefore: a.Failed, isLaterTerm: true}
 }
 
@@ -84,6 +86,9 @@ func begin(ctx context.Context, env *Env, flags Flags, a Attempt, head checkpoin
 		a.isNewScript = len(request.Owner.Pending(a.ofOwner, head.Manifest)) > 0 && bringsNewScript(env, head.Manifest)
 		a, survived = countAttempt(ctx, env, a, head.Manifest)
 		a.retry = dueForRetry(Intent{Flags: flags, StandbyOf: a.StandbyOf}, head.Manifest, env.Clock.Now())
+	} else if a.Failed == nil {
+		a.due = dueInTerm(flags, head.Manifest, env.Clock.Now())
+		a.retry = namesToRetry(a.due)
 	}
 	var start Start
 	apply := func(d Decision) (err error) {
@@ -155,8 +160,8 @@ func try(ctx context.Context, env *Env, flags Flags, a Attempt, head checkpoint.
 	if intent.clients, err = storedClients(env, intent, last); err != nil {
 		return d, failure{error: err, intent: intent}
 	}
-	intent, tried := a.withRemedy(intent, last)
-	if err := a.checkMaySetAside(intent.Rejections, tried); err != nil {
+	intent, tried := a.withRemedy(intent, env.Job.Outline, last)
+	if err := a.checkMaySetAside(intent, last, tried); err != nil {
 		return d, err
 	}
 	intent = a.withStatements(intent, env.Job.Outline, last)
@@ -171,13 +176,24 @@ func try(ctx context.Context, env *Env, flags Flags, a Attempt, head checkpoint.
 
 // checkMaySetAside fails if a rejection that a remedy has left over may concern a vital result.
 // CanContinue has approved only the rejections that no snapshot was expected to remedy.
-func (a Attempt) checkMaySetAside(left []*pb.Rejection, tried remedy) error {
-	for _, r := range left {
-		if a.rejected().areVital && (!tried.readsTables() || isRepeated(r, a.failedBefore)) {
+func (a Attempt) checkMaySetAside(in Intent, last *pb.Manifest, tried remedy) error {
+	if !a.rejected().areVital {
+		return nil
+	}
+	for _, r := range in.Rejections {
+		if wait := checkpoint.CopyWait(last, in.rejectedAt); wait > 0 && r.Cause == pb.Rejection_LOST_LOG {
+			return base.WithKind(base.Invalid, fmt.Errorf("%s\n%s", r.Error, explainCopyWait(wait)))
+		}
+		if !tried.readsTables() || (isRepeated(r, a.failedBefore) && r.Cause != pb.Rejection_LOST_LOG) {
 			return base.WithKind(base.Invalid, errors.New(r.Error))
 		}
 	}
 	return nil
+}
+
+func explainCopyWait(wait time.Duration) string {
+	return fmt.Sprintf("The job has had to copy its tables several times recently. To spare the database, it does "+
+		"not begin another copy by itself for %s", max(time.Second, wait.Round(time.Second)))
 }
 
 // intent combines the flags, the requests of the owner and the failures of the previous term.
@@ -191,9 +207,17 @@ func (a Attempt) intent(flags Flags, last *pb.Manifest, now time.Time) Intent {
 	in.Retry = a.retry
 	in.misfits = a.misfits
 	in = a.withRepairs(in, last)
-	in.ownerAcceptsLoss = flags.AllowStateLoss || in.AllowStateLoss
-	if !in.StartOver {
-		in.Rejections, in.rejectedAt = a.rejected().all, now
+	if in.StartOver {
+		return in
+	}
+	in.due, in.rejectedAt = a.due, now
+	if i := slices.IndexFunc(a.Failed, isDamage); i >= 0 {
+		in.damage = a.Failed[i]
+	}
+	for _, r := range a.rejected().all {
+		if !isDamage(r) {
+			in.Rejections = append(in.Rejections, r)
+		}
 	}
 	return in
 }
@@ -216,9 +240,9 @@ func (a Attempt) rejected() rejected {
 }
 
 // withRemedy adds the first remedy that may still work.
-func (a Attempt) withRemedy(in Intent, last *pb.Manifest) (Intent, remedy) {
+func (a Attempt) withRemedy(in Intent, outline *plan.Plan, last *pb.Manifest) (Intent, remedy) {
 	for how := a.findings.futile + 1; how.readsTables(); how++ {
-		if again, ok := in.withNewCopies(how, last, a.failedBefore); ok {
+		if again, ok := in.withNewCopies(how, outline, last, a.failedBefore); ok {
 			if !a.rejected().areVital { // Otherwise an undo that fails would stop the job.
 				again.clients, _ = in.clients.undoFailedBuilds(again, last)
 			}
@@ -245,9 +269,6 @@ func (a Attempt) After(err error) (Attempt, bool) {
 	}
 	found, isRejected := errors.AsType[rejected](err)
 	unfit, isMisfit := errors.AsType[misfit](err)
-	// A result that is set aside would get the added column as soon as it is tried again.
-	widening, widens := errors.AsType[wideningError](err)
-	areVital := a.rejected().areVital || (widens && !widening.isOfClient)
 	repair, hasRepair := f.intent.repairs.suspect()
 	hasRepair = hasRepair && !a.Own.IsRepair()
 	switch {
@@ -257,16 +278,16 @@ func (a Attempt) After(err error) (Attempt, bool) {
 		a.findings = findings{rejected: found}
 	case f.remedy.readsTables() && a.retry != nil:
 		a.retry = nil // A result that still fails must not take the table's readers with it.
-	case f.remedy == newSources, f.remedy != noRemedy && !areVital:
+	case f.remedy == newSources, f.remedy != noRemedy && !a.rejected().areVital:
 		a.findings.futile = f.remedy
 	case f.intent.clients.applied != nil:
 		return a.blameStatements(f.intent.clients, err), true
-	case a.retry != nil && (hasRepair || !f.wasDecided):
+	case a.retry != nil && (hasRepair || !f.wasDecided || a.isLaterTerm):
 		a.retry = nil // These retries are automatic, so they must not fail the start.
 		a.findings = findings{}
 	case isMisfit && !hasRepair:
-		a.misfits = unfit.views
-		a.findings = findings{} // The remedies and requests may have failed only because of these views.
+		a.misfits = unfit.results
+		a.findings = findings{} // The remedies and requests may have failed only because of these results.
 		a.refusals = nil
 	case hasRepair:
 		a.blamed = append(slices.Clip(a.blamed), blamedRepair{repair, f.error, f.intent.repairs.withholdsConsent})
@@ -288,7 +309,9 @@ func (a Attempt) explain(err error) error {
 	}
 	_, isExplained := errors.AsType[explained](err)
 	lacksCause := len(f.intent.Rejections) > 0 && !isExplained && !f.wasDecided
-	if f.remedy.readsTables() && base.KindOf(err) == base.Invalid {
+	if f.intent.damage != nil && base.KindOf(err) == base.Invalid {
+		err = base.Damaged(fmt.Errorf("%s\nThe job cannot replace this state by itself: %v", f.intent.damage.Error, err))
+	} else if f.remedy.readsTables() && base.KindOf(err) == base.Invalid {
 		err = fmt.Errorf("%s\nThe job cannot follow this change by itself: %w", f.intent.remedied[0].Error, err)
 	} else if lacksCause && base.KindOf(err) == base.Invalid {
 		err = fmt.Errorf("%s\nThe job cannot continue without the results that this concerns: %w",

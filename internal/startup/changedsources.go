@@ -1,6 +1,7 @@
 package startup
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -10,62 +11,21 @@ import (
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/planner"
 )
 
-// If a migration changes a column or the key of a captured table, the job takes the first of these
-// steps that works, however the table is declared and whoever reads it:
+// If a migration changes a column or the key of a captured table, or the table's log is lost, the job
+// takes the first of these steps that works, however the table is declared and whoever reads it:
 //
 //	rebuild the readers of a changed column from a new source, while the old one serves the others
 //	read the table again, and rebuild the results whose columns have changed
-//	set aside the results that read the column
-//	stop, because each step would lose state
+//	set aside the affected results; see Containment
 //
-// Each step sets aside the readers of a retyped column that need every change; see losesChanges.
-//
-// Other errors of a source, such as a refused login or a lost log, may be mistakes of the job's
-// owner; see needsOwner.
-
-// needsOwner reports whether the owner of the job must decide how to continue after a rejection,
-// which fails the given results.
-func needsOwner(p *plan.Plan, r *pb.Rejection, results []*plan.Node) bool {
-	if r.Cause != pb.Rejection_SOURCE && r.Cause != pb.Rejection_LOST_INPUT {
-		return false
-	}
-	n := p.Node(r.Operator)
-	if n != nil && n.Mirror != nil && n.Mirror.Role == plan.MirrorQuery && !p.Node(n.Mirror.Name).Mirror.OnDemand {
-		return false // An error of the whole database also reaches the mirror's own sources.
-	}
-	isFromClient := p.Script.ClientViews()
-	for _, n := range results {
-		if n.View == nil || !isFromClient[n.View.Name] {
-			return true
-		}
-	}
-	return false
-}
-
-// losesChanges reports whether a reader of a retyped column is set aside although no later build can
-// restore its rows. It needs every change, so it could not continue even if the job stopped for it.
-// However, a stop would keep the unread rows of a stream.
-func losesChanges(p *plan.Plan, cause pb.Rejection_Cause, result *plan.Node) bool {
-	isStream := func(source *plan.Node) bool { return !isRepeatable(source) }
-	if cause != pb.Rejection_RETYPED_COLUMN || slices.ContainsFunc(p.SourcesOf(result), isStream) {
-		return false
-	}
-	return planner.NeedsEveryChange(upstreamOf(p, result))
-}
-
-func upstreamOf(p *plan.Plan, n *plan.Node) (nodes []*plan.Node) {
-	p.WalkUpstream(n, func(x *plan.Node) bool {
-		nodes = append(nodes, x)
-		return true
-	})
-	return nodes
-}
+// The first two steps skip changes, so they set aside the affected results that need every change.
 
 // isEssential reports whether a source in SQL cannot continue without the column of a rejection,
 // because that is part of its key or of a stored history.
@@ -77,10 +37,26 @@ func isEssential(p *plan.Plan, r *pb.Rejection) bool {
 	return n.Source.History != "" || slices.Contains(n.Source.Capture.Key, r.Column)
 }
 
-// resultsLostTo returns the results that a rejection fails in spite of any remedy.
-func resultsLostTo(p *plan.Plan, manifest *pb.Manifest, r *pb.Rejection) []*plan.Node {
-	recovers := func(n *plan.Node) bool { return !losesChanges(p, r.Cause, n) }
-	return slices.DeleteFunc(resultsFailedBy(p, manifest, r), recovers)
+// resultsLostTo returns the results that a rejection fails in spite of any remedy, because they need
+// every change of its table.
+func resultsLostTo(p *plan.Plan, manifest *pb.Manifest, r *pb.Rejection) (lost []*plan.Node) {
+	followsTable := map[*plan.Node]bool{}
+	for _, n := range nodesKeptAfter(p, r, nil) {
+		followsTable[n] = true
+	}
+	for _, result := range resultsFailedBy(p, manifest, r) {
+		var path []*plan.Node
+		p.WalkUpstream(result, func(n *plan.Node) bool {
+			if followsTable[n] {
+				path = append(path, n)
+			}
+			return followsTable[n]
+		})
+		if !result.IsMirrored() && planner.NeedsEveryChange(path) {
+			lost = append(lost, result)
+		}
+	}
+	return lost
 }
 
 // nodesKeptAfter returns the nodes downstream of all sources of a rejected table, apart from those
@@ -104,12 +80,13 @@ func nodesKeptAfter(p *plan.Plan, r *pb.Rejection, without []*plan.Node) (nodes 
 
 // yieldsToSnapshot reports whether a new snapshot of a table may remedy a rejection.
 func yieldsToSnapshot(p *plan.Plan, manifest *pb.Manifest, r *pb.Rejection) bool {
-	causes := []pb.Rejection_Cause{pb.Rejection_CHANGED_TABLE, pb.Rejection_RETYPED_COLUMN, pb.Rejection_LOST_INPUT}
+	causes := []pb.Rejection_Cause{pb.Rejection_CHANGED_TABLE, pb.Rejection_RETYPED_COLUMN, pb.Rejection_LOST_INPUT,
+		pb.Rejection_LOST_LOG}
 	if !slices.Contains(causes, r.Cause) {
 		return false
 	}
 	source := p.Node(r.Operator)
-	if source == nil || !isRepeatable(source) || needsOwner(p, r, resultsAfter(p, r.Operator)) {
+	if source == nil || !isRepeatable(source) {
 		return false
 	}
 	// The snapshot skips the unread changes in all sources of the table.
@@ -129,36 +106,49 @@ func yieldsToNewSource(p *plan.Plan, manifest *pb.Manifest, r *pb.Rejection) boo
 	if len(source.Source.Capture.Key) == 0 || isEssential(p, r) { // Without a key, all columns identify a row.
 		return false
 	}
-	readers := resultsFailedBy(p, manifest, r)
+	readers, lost := resultsFailedBy(p, manifest, r), resultsLostTo(p, manifest, r)
 	for _, n := range readers {
-		if !(Containment{Plan: p}).startsOver(n) && !losesChanges(p, r.Cause, n) {
+		if !startsOver(n) && !slices.Contains(lost, n) {
 			return false
 		}
 	}
 	return len(readers) > 0 && len(nodesKeptAfter(p, r, readers)) > 0
 }
 
-func hasRemedy(p *plan.Plan, manifest *pb.Manifest, r *pb.Rejection) bool {
-	return yieldsToNewSource(p, manifest, r) || yieldsToSnapshot(p, manifest, r)
+// hasRemedy reports whether the job may read a table again to overcome a rejection.
+func (c Containment) hasRemedy(manifest *pb.Manifest, r *pb.Rejection) bool {
+	if !yieldsToNewSource(c.Plan, manifest, r) && !yieldsToSnapshot(c.Plan, manifest, r) {
+		return false
+	}
+	return !c.NoSelfHealing || (!concernsSource(r) && resultsLostTo(c.Plan, manifest, r) == nil)
 }
 
 // CanContinue reports whether another start may overcome some rejections, by reading tables again or
 // without the results that they fail.
 func (c Containment) CanContinue(manifest *pb.Manifest, rejections []*pb.Rejection) bool {
-	mayRecover := func(r *pb.Rejection) bool { return hasRemedy(c.Plan, manifest, r) }
-	rest := slices.DeleteFunc(slices.Clone(rejections), mayRecover)
+	var rest []*pb.Rejection
+	for _, r := range rejections {
+		if !c.hasRemedy(manifest, r) && !c.mayReplaceState(manifest, r) {
+			rest = append(rest, r)
+		}
+	}
 	return len(rest) == 0 || c.CanSetAside(manifest, rest)
 }
 
-// clientSourceRejections returns a rejection for each source that could not be described, unless
+// sourceRejections returns a rejection for each source that could not be described, unless
 // one of them may yet respond.
-func (a *analysis) clientSourceRejections() (all []*pb.Rejection) {
+func (a *analysis) sourceRejections() (all []*pb.Rejection) {
 	for _, name := range slices.Sorted(maps.Keys(a.input.Failed)) {
 		err := a.input.Failed[name]
 		if base.KindOf(err) == base.Retry {
 			return nil
 		}
-		all = append(all, checkpoint.NewRejection(name, pb.Rejection_SOURCE, err.Error()))
+		r := checkpoint.NewRejection(name, pb.Rejection_SOURCE, err.Error())
+		// A source checks its log before the reader does if its columns have changed too.
+		if change, ok := errors.AsType[*connectors.ChangeError](err); ok && change.LosesLog() {
+			r.Cause, r.Change = pb.Rejection_LOST_LOG, checkpoint.StorableError(change.Error())
+		}
+		all = append(all, r)
 	}
 	return all
 }
@@ -251,7 +241,8 @@ func (s Source) hasColumn(f arrow.Field) bool {
 // withNewCopies returns the intent of a start that reads the changed tables again, instead of setting
 // their readers aside. how is newSources or newSnapshots. It returns false if that remedies no
 // rejection. earlier lists the rejections of the term before, which a copy has not remedied.
-func (in Intent) withNewCopies(how remedy, last *pb.Manifest, earlier []*pb.Rejection) (Intent, bool) {
+func (in Intent) withNewCopies(how remedy, outline *plan.Plan, last *pb.Manifest, earlier []*pb.Rejection) (
+	Intent, bool) {
 	if len(in.Rejections) == 0 {
 		return in, false
 	}
@@ -259,22 +250,28 @@ func (in Intent) withNewCopies(how remedy, last *pb.Manifest, earlier []*pb.Reje
 	if err != nil { // the start reports it
 		return in, false
 	}
+	containment := containmentOf(stored, outline, in.Flags)
+	stored = containment.Plan
 	next := in
 	next.Rejections = nil
 	for _, r := range in.Rejections {
-		if isRepeated(r, earlier) || !hasRemedy(stored, last, r) {
+		isFutile := isRepeated(r, earlier)
+		if r.Cause == pb.Rejection_LOST_LOG { // Two failovers may well cause the same error.
+			isFutile = checkpoint.CopyWait(last, in.rejectedAt) > 0
+		}
+		if isFutile || !containment.hasRemedy(last, r) {
 			next.Rejections = append(next.Rejections, r)
 			continue
 		}
 		next.remedied = append(next.remedied, r)
 		// If a snapshot would skip needed changes, a new source is the only remedy.
 		keepsSource := (how == newSources && yieldsToNewSource(stored, last, r)) || !yieldsToSnapshot(stored, last, r)
-		if table := stored.TableReadBy(r.Operator); !keepsSource && !slices.Contains(next.Resnapshot, table) {
+		if table := subjectOfCopy(stored, r); !keepsSource && !slices.Contains(next.Resnapshot, table) {
 			next.Resnapshot = append(slices.Clip(next.Resnapshot), table)
 		}
 	}
 	for _, r := range next.remedied {
-		if !slices.Contains(next.Resnapshot, stored.TableReadBy(r.Operator)) {
+		if !slices.Contains(next.Resnapshot, subjectOfCopy(stored, r)) {
 			next.retyped = append(next.retyped, r)
 		}
 	}
@@ -282,6 +279,14 @@ func (in Intent) withNewCopies(how remedy, last *pb.Manifest, earlier []*pb.Reje
 		return next, next.retyped != nil
 	}
 	return next, next.remedied != nil
+}
+
+// subjectOfCopy returns the argument of --resnapshot that would remedy a rejection.
+func subjectOfCopy(stored *plan.Plan, r *pb.Rejection) string {
+	if n := stored.Node(r.Operator); n != nil && n.Mirror != nil && r.Cause == pb.Rejection_LOST_LOG {
+		return n.Mirror.Name
+	}
+	return stored.TableReadBy(r.Operator)
 }
 
 // retypedTables returns edit.Facts.Retyped.

@@ -172,6 +172,11 @@ func (c *sinkChecker) recheck(ctx context.Context) error {
 		// After the deadline, any error may be a side effect of the cancellation, so it is not
 		// fatal.
 		isFatal := within.Err() == nil && base.KindOf(err) != base.Retry
+		// In a running job, such a sink fails alone. A new term must not turn that into a stop.
+		_, changed := errors.AsType[*connectors.ChangeError](err)
+		if c.intent.isLaterTerm && !changed && base.KindOf(err) == base.Invalid {
+			isFatal = false
+		}
 		if err == nil || ctx.Err() != nil || isFatal {
 			return err
 		}

@@ -242,7 +242,8 @@ func overlap(a, b []string) bool {
 
 // changesJob reports whether a start has a reason of its own to edit the job.
 func (in Intent) changesJob() bool {
-	return in.IsRepair() || in.AllowStateLoss || len(in.repairs.applied)+len(in.Rejections)+len(in.retyped)+len(in.Retry) > 0
+	heals := in.damage != nil || len(in.Rejections)+len(in.retyped)+len(in.Retry) > 0
+	return heals || in.IsRepair() || in.AllowStateLoss || len(in.repairs.applied) > 0
 }
 
 // hasApplied reports whether a statement stems from a request of this start.

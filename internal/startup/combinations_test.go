@@ -46,13 +46,12 @@ func (r requestKind) isOfOwner() bool { return strings.HasPrefix(r.event, "owner
 // A failureKind has an input of its own, so that two failures do not depend on each other. In its
 // texts, $ stands for its name. The input is named $_in, and the view or mirror $.
 type failureKind struct {
-	name     string
-	input    string // as in the event that declares it
-	query    string // of the view; empty for a mirrored table
-	isNew    bool   // the view is in its first build
-	change   string // the event that any start can notice, if there is one
-	report   string // the event with which a running job notices the failure
-	byClient bool   // a client can cause it, so setting the view aside needs no consent
+	name   string
+	input  string // as in the event that declares it
+	query  string // of the view; empty for a mirrored table
+	isNew  bool   // the view is in its first build
+	change string // the event that any start can notice, if there is one
+	report string // the event with which a running job notices the failure
 }
 
 const (
@@ -62,7 +61,7 @@ const (
 
 var failureKinds = []failureKind{
 	{name: "bad_rows", input: "table", query: ofTable, report: "fail OPERATOR $"},
-	{name: "bad_events", input: "stream", query: ofStream, report: "fail OPERATOR $", byClient: true},
+	{name: "bad_events", input: "stream", query: ofStream, report: "fail OPERATOR $"},
 	{name: "bad_build", input: "table", query: ofTable, isNew: true, report: "fail OPERATOR $"},
 	{name: "crashing", input: "table", query: ofTable, isNew: true, report: "fail CRASHES"},
 	{name: "dropped", input: "table", query: ofTable, change: "alter $_in drop v",
@@ -74,6 +73,7 @@ var failureKinds = []failureKind{
 	{name: "unbound", input: "table", query: "SELECT k, v & 1 FROM $_in", change: "alter $_in retype v",
 		report: "fail RETYPED_COLUMN $_in v"},
 	{name: "lost", input: "table", query: ofTable, report: "fail LOST_INPUT $_in"},
+	{name: "no_log", input: "table", query: ofTable, report: "fail LOST_LOG $_in"},
 	{name: "denied", input: "stream", query: ofStream, change: "deny $_in", report: "fail SOURCE $_in"},
 	{name: "refused", input: "mirrored", report: "fail DESTINATION $.public.$_in"},
 	{name: "emptied", input: "mirrored", report: "fail CHANGED_DESTINATION $.public.$_in"},

@@ -8,13 +8,8 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 )
 
-// Setting a view aside removes its state from the job. If its input may expire, a later build
-// cannot replace that state. A view of the script then stops the job, and so does a client view:
-// once the cause is fixed, both continue where they were.
-//
-// However, no client may stop the job. If a client can have caused the failure, the view is set
-// aside all the same, and a savepoint keeps its state until someone gives it up. The same applies to
-// any result that a stop would not help; see losesChanges.
+// Setting a result aside removes its state from the job. If its input may expire, a later build cannot
+// replace that state, so a savepoint keeps it until someone gives it up.
 
 // savedState is the copy of a savepoint that the action SaveState writes.
 type savedState struct {
@@ -30,7 +25,6 @@ func (a *analysis) protectState() error {
 	}
 	a.releaseSavepoints()
 	last := a.facts.Last.Manifest
-	affected := a.viewsAffectedByClients()
 	var endangered []*pb.Result
 	var reasons []string
 	for _, r := range checkpoint.FailedResults(a.Manifest) {
@@ -39,15 +33,17 @@ func (a *analysis) protectState() error {
 			continue // It can be built again, or an earlier start has set it aside.
 		}
 		endangered = append(endangered, r)
-		if !overlap(r.Failure.Views, affected) && !losesChanges(a.stored, r.Failure.Cause, a.stored.Node(r.Operator)) {
-			reasons = append(reasons, fmt.Sprintf("the client view %q would lose state that may be impossible to "+
-				"build again: %s", r.Name, r.Failure.Error))
+		// The author of an edit is present, and can undo it. The edit has checked the requests of clients.
+		mustAsk := a.isEditOfScript() || (a.intent.NoSelfHealing && a.intent.clients.applied == nil)
+		if r.Failure.Cause == pb.Rejection_UNBOUND && mustAsk {
+			reasons = append(reasons, fmt.Sprintf("the %s %q would lose state that may be impossible to "+
+				"build again: %s", checkpoint.KindOfResult(r), r.Name, r.Failure.Error))
 		}
 	}
-	if reasons != nil && !a.intent.ownerAcceptsLoss {
+	if reasons != nil && !a.intent.AllowStateLoss {
 		return explained{a.facts.cannotResume(reasons, setAsideHelp)}
 	}
-	if endangered == nil || a.isDamaged() {
+	if endangered == nil {
 		return nil
 	}
 	id := a.facts.NewRun // random, and otherwise unused in a run that continues
@@ -58,28 +54,6 @@ func (a *analysis) protectState() error {
 		a.thenNotice("The savepoint %q keeps the state of the %s %q.", a.saved.pin.Name, checkpoint.KindOfResult(r), r.Name)
 	}
 	return nil
-}
-
-// viewsAffectedByClients returns the views that clients have changed in this start, or can have
-// made fail.
-func (a *analysis) viewsAffectedByClients() []string {
-	views := slices.Clone(a.intent.clients.touched)
-	for _, r := range a.intent.Rejections {
-		isInQuery := r.Cause == pb.Rejection_OPERATOR || r.Cause == pb.Rejection_CRASHES
-		followsJob := false // a client may have dropped or changed the view of that job
-		if n := a.stored.Node(r.Operator); n != nil {
-			_, followsJob = n.Follows()
-		}
-		if !isInQuery && !followsJob {
-			continue
-		}
-		for _, n := range resultsFailedBy(a.stored, a.facts.Last.Manifest, r) {
-			if n.View != nil {
-				views = append(views, n.View.Name)
-			}
-		}
-	}
-	return views
 }
 
 // releaseSavepoints removes the savepoints whose failed views a client has dropped or replaced, or

@@ -6,8 +6,10 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/edit"
 	"github.com/sabot-stream/sabot/internal/operators"
 	"github.com/sabot-stream/sabot/internal/plan"
+	"github.com/sabot-stream/sabot/internal/planner"
 )
 
 // maxRequiredSplits bounds the splits that a manifest lists for each input of a failed result.
@@ -15,8 +17,31 @@ const maxRequiredSplits = 1000
 
 // Containment decides which results an error fails, and whether the job can continue without them.
 // It does no I/O.
+//
+// The decision depends only on what a result reads and what it would lose. A result that can be
+// computed again from its sources is set aside until that succeeds. Any other result is set aside
+// with a savepoint of its state, until someone accepts the loss. The job stops only if no result
+// would gain from its continuing, or if that avoids the loss: because an edit of the program can be
+// undone, or a database is only unavailable for now.
 type Containment struct {
-	Plan *plan.Plan // bound, and with its connectors
+	Plan          *plan.Plan // bound, and with the connectors of its sinks
+	NoSelfHealing bool       // as in Flags
+}
+
+// containmentOf returns the Containment of a stored plan, whose sinks get the connectors of an outline.
+func containmentOf(stored, outline *plan.Plan, flags Flags) Containment {
+	p := new(*stored)
+	p.Nodes = slices.Clone(p.Nodes)
+	for _, sink := range outline.Nodes {
+		if sink.Sink == nil {
+			continue
+		}
+		if n := stored.Node(sink.Name); n != nil && n.Sink != nil {
+			p.Nodes[n.ID] = new(*n)
+			p.Nodes[n.ID].Impl = sink.Impl
+		}
+	}
+	return Containment{Plan: p, NoSelfHealing: flags.NoSelfHealing}
 }
 
 // ResultsOf returns the operators of the results downstream of a name or a label.
@@ -31,60 +56,92 @@ func (c Containment) ResultsOf(operator string) (names []string) {
 // rejections fail.
 func (c Containment) CanSetAside(manifest *pb.Manifest, rejections []*pb.Rejection) bool {
 	var failed []*plan.Node
-	isTooDeep, isLost := map[*plan.Node]bool{}, map[*plan.Node]bool{}
+	causes := map[*plan.Node]*pb.Rejection{}
 	for _, r := range rejections {
 		results := resultsFailedBy(c.Plan, manifest, r)
-		for _, n := range results {
-			isTooDeep[n] = isTooDeep[n] || exceedsDepth(c.Plan, r)
-			isLost[n] = isLost[n] || losesChanges(c.Plan, r.Cause, n)
-		}
-		if needsOwner(c.Plan, r, results) {
-			return false
-		}
 		// Only SQL tells which results read a column, and perhaps none does.
 		isInSQL := r.Cause == pb.Rejection_DROPPED_COLUMN && sqlInputOf(c.Plan, r.Operator) != nil
-		if len(results) == 0 && !isInSQL {
+		if (len(results) == 0 && !isInSQL) || r.Cause == pb.Rejection_DAMAGED_STATE {
 			return false
 		}
-		failed = append(failed, results...)
+		for _, n := range results {
+			if causes[n] == nil {
+				causes[n], failed = r, append(failed, n)
+			}
+		}
 	}
-	isFromClient := c.Plan.Script.ClientViews()
+	isWorthWaiting := false
 	for _, n := range failed {
 		if checkpoint.RecordOf(manifest, n.Name) == nil {
 			return false
 		}
-		if isLost[n] || (n.View != nil && isFromClient[n.View.Name]) { // the next start decides; see protectState
+		loses, isOfSource := !c.canBuildLater(manifest, n, failed), concernsSource(causes[n])
+		hasServed := !checkpoint.Building(manifest, n.Name)
+		if c.NoSelfHealing && (loses || (isOfSource && hasServed)) {
+			return false
+		}
+		if loses && !isOfSource && awaitsUndo(c.Plan, manifest, n) {
+			return false
+		}
+		if loses && c.outlastsOutage(manifest, n, rejections, failed) {
+			return false
+		}
+		// Once a refused login is fixed, for example, the job continues without a loss or a new copy.
+		isWorthWaiting = isWorthWaiting || (isOfSource && (loses || n.IsMirrored()))
+	}
+	if c.othersAdvance(manifest, failed) {
+		return true
+	}
+	// Clients and mirrors may add further results.
+	return !isWorthWaiting && slices.ContainsFunc(c.Plan.Nodes, (*plan.Node).IsCatalog)
+}
+
+// outlastsOutage reports whether a result can resume with its state once the job reads a whole change
+// log again: after a refused login has been fixed, or a copy has stopped backing off. If the job set the
+// result aside, it would release that log, and so itself cause the loss.
+func (c Containment) outlastsOutage(manifest *pb.Manifest, n *plan.Node, rejections []*pb.Rejection,
+	failed []*plan.Node) bool {
+	stays := func(result *plan.Node) bool { return !slices.Contains(failed, result) }
+	for _, r := range rejections {
+		if !slices.Contains(resultsFailedBy(c.Plan, manifest, r), n) {
 			continue
 		}
-		if !c.canBuildLater(manifest, n, failed) && !(isTooDeep[n] && c.readsListedFiles(manifest, n)) {
+		log := checkpoint.SourceOf(manifest, r.Operator).GetChangeLog()
+		var sharers []string
+		for _, src := range manifest.Sources {
+			if src.ChangeLog == log {
+				sharers = append(sharers, src.Name)
+			}
+		}
+		isRefused := r.Cause == pb.Rejection_SOURCE && log != "" &&
+			!slices.ContainsFunc(resultsAfter(c.Plan, sharers...), stays)
+		backsOff := r.Cause == pb.Rejection_LOST_LOG && c.hasRemedy(manifest, r) &&
+			!slices.Contains(resultsLostTo(c.Plan, manifest, r), n)
+		if !isRefused && !backsOff {
 			return false
 		}
 	}
-	// A job whose input ends takes no further edit, so nothing could build the results again.
+	return true
+}
+
+// concernsSource reports whether a source has failed as a whole.
+func concernsSource(r *pb.Rejection) bool {
+	return r.Cause == pb.Rejection_SOURCE || r.Cause == pb.Rejection_LOST_INPUT || r.Cause == pb.Rejection_LOST_LOG
+}
+
+// othersAdvance reports whether any other result has endless input. A job whose input ends takes no
+// further edit, so nothing could build the failed results again.
+func (c Containment) othersAdvance(manifest *pb.Manifest, failed []*plan.Node) bool {
 	isEndless := func(source *plan.Node) bool {
 		src := checkpoint.SourceOf(manifest, source.Name)
 		return src.GetLive() || slices.ContainsFunc(src.GetSplits(), func(s *pb.Split) bool { return !s.Bounded && !s.Ended })
 	}
 	for _, n := range c.Plan.Nodes {
-		remains := n.IsResult() && !slices.Contains(failed, n)
-		if n.IsCatalog() || (remains && slices.ContainsFunc(c.Plan.SourcesOf(n), isEndless)) {
+		if n.IsResult() && !slices.Contains(failed, n) && slices.ContainsFunc(c.Plan.SourcesOf(n), isEndless) {
 			return true
 		}
 	}
 	return false
-}
-
-// exceedsDepth reports whether a rejection stems from the limit on the depth of a recursion.
-func exceedsDepth(p *plan.Plan, r *pb.Rejection) bool {
-	n := p.Node(r.Operator)
-	return n != nil && n.Filter != nil && n.Filter.Calls(plan.Assert)
-}
-
-// readsListedFiles reports whether n is a view whose input a later build can check for completeness.
-// That suffices if its recursion is too deep, since a higher limit builds it again in any case.
-func (c Containment) readsListedFiles(manifest *pb.Manifest, n *plan.Node) bool {
-	_, areListed := requiredInputs(manifest, c.Plan, n, true)
-	return areListed && n.View != nil && c.startsOver(n) && !checkpoint.Building(manifest, n.Name)
 }
 
 // canBuildLater reports whether a result has never served, or can be built again without loss.
@@ -93,15 +150,19 @@ func (c Containment) canBuildLater(manifest *pb.Manifest, n *plan.Node, failed [
 	switch {
 	case n.IsMirrored():
 		return true // another copy replaces all of its rows
-	case !c.startsOver(n) && (!isBuilding || n.View == nil):
+	case !startsOver(n):
 		return false // it would miss the rows in between
 	case c.sharesIDs(n, failed):
 		return false // a later build might keep other rows of an id than the results that stay
 	case isBuilding:
-		_, areListed := requiredInputs(manifest, c.Plan, n, false)
+		_, areListed := requiredInputs(manifest, c.Plan, n)
 		return areListed && !c.holdsLastCopy(manifest, n, failed)
 	case !manifest.Checkpointed || checkpoint.LacksRows(checkpoint.RecordOf(manifest, n.Name)):
-		isTransient := func(source *plan.Node) bool { return connectors.OfSource(source.Impl).Transient }
+		isTransient := func(source *plan.Node) bool {
+			return slices.ContainsFunc(manifest.Described, func(d *pb.Described) bool {
+				return d.Name == source.Name && d.Transient
+			})
+		}
 		return !slices.ContainsFunc(c.Plan.SourcesOf(n), isTransient)
 	case n.Sink != nil && (!connectors.OfSink(n.Impl).Truncates || c.Plan.SharesDestination(n) != nil):
 		return false // its destination would keep the rows that are deleted in between
@@ -168,12 +229,7 @@ func isRepeatable(source *plan.Node) bool {
 }
 
 // startsOver reports whether a result gets all of its input when an edit adds it.
-func (c Containment) startsOver(n *plan.Node) bool {
-	if n.Sink != nil {
-		return n.Sink.EqualsQuery
-	}
-	return c.queryOf(n) != nil
-}
+func startsOver(n *plan.Node) bool { return n.View != nil || edit.HoldsResult(n) }
 
 // queryOf returns the SQL statement of a result, or nil.
 func (c Containment) queryOf(n *plan.Node) *plan.Query {
@@ -188,16 +244,18 @@ func (c Containment) queryOf(n *plan.Node) *plan.Query {
 
 // hasRepeatableInput reports whether a result reads only constants, tables that can be copied
 // again, and views that stay. A stream may expire while the result is set aside, and no copy
-// restores the history of a table.
+// restores the earlier changes of a table.
 func (c Containment) hasRepeatableInput(n *plan.Node, failed []*plan.Node) bool {
 	isStored := c.storedInputs(n, failed)
-	mayExpire := false
+	var rebuilt []*plan.Node
 	c.Plan.WalkUpstream(n, func(x *plan.Node) bool {
-		isStream := x.Source != nil && (!isRepeatable(x) || x.Source.History != "")
-		mayExpire = mayExpire || (isStream && !isStored[x])
+		if !isStored[x] {
+			rebuilt = append(rebuilt, x)
+		}
 		return !isStored[x]
 	})
-	return !mayExpire
+	isStream := func(x *plan.Node) bool { return x.Source != nil && (!isRepeatable(x) || x.Source.History != "") }
+	return !slices.ContainsFunc(rebuilt, isStream) && !planner.NeedsEveryChange(rebuilt)
 }
 
 // storedInputs returns the nodes whose rows a later build of a result could scan in views that
@@ -227,10 +285,24 @@ func resultsFailedBy(p *plan.Plan, manifest *pb.Manifest, r *pb.Rejection) []*pl
 		return resultsAfter(p, sources...)
 	case r.Cause == pb.Rejection_DROPPED_COLUMN, r.Column != "":
 		return resultsAfter(p, readersOfColumn(p, manifest, r.Operator, r.Column)...)
+	case r.Cause == pb.Rejection_LOST_INPUT: // All sources of a table read its changes from the same log.
+		return resultsAfter(p, append(twinNames(p, r.Operator), r.Operator)...)
 	case r.Cause == pb.Rejection_CRASHES: // nothing shows which of them is the cause
 		return resultsAfter(p, manifest.GetBuild().GetResults()...)
 	}
 	return resultsAfter(p, r.Operator)
+}
+
+// twinNames returns the sources that read the same table as a source, including that source.
+func twinNames(p *plan.Plan, source string) (names []string) {
+	if of := p.Node(source); of != nil {
+		for _, n := range p.Nodes {
+			if n.IsTwinOf(of) {
+				names = append(names, n.Name)
+			}
+		}
+	}
+	return names
 }
 
 // resultsAfter returns the results downstream of the nodes with some names or labels, and their
@@ -262,9 +334,8 @@ func resultsAfter(p *plan.Plan, names ...string) (results []*plan.Node) {
 			queue = append(queue, p.RowsOfView(n))
 		}
 		if n.Index != nil && isNamed[n.Name] { // an index is no result, so the job can do without only its view
-			if _, view := p.IndexInputs(n); p.Script.ClientViews()[view.View.Name] {
-				queue = append(queue, view)
-			}
+			_, view := p.IndexInputs(n)
+			queue = append(queue, view)
 		}
 		if n.IsResult() {
 			results = append(results, n)
@@ -275,12 +346,10 @@ func resultsAfter(p *plan.Plan, names ...string) (results []*plan.Node) {
 
 // requiredInputs lists the splits from which the earlier rows of a result were computed, if its
 // build has yet to replace these. It returns false if the manifest does not have them all, or they
-// are too many to keep. With ofCurrentRows, it also lists those of the rows that the result has now.
-func requiredInputs(manifest *pb.Manifest, p *plan.Plan, n *plan.Node, ofCurrentRows bool) (
-	inputs []*pb.RequiredInput, ok bool) {
+// are too many to keep.
+func requiredInputs(manifest *pb.Manifest, p *plan.Plan, n *plan.Node) (inputs []*pb.RequiredInput, ok bool) {
 	for _, source := range p.SourcesOf(n) {
-		isRequired := ofCurrentRows && !isRepeatable(source)
-		if !isRequired && !slices.Contains(manifest.GetBuild().GetWhole(), source.Name) {
+		if !slices.Contains(manifest.GetBuild().GetWhole(), source.Name) {
 			continue
 		}
 		src := checkpoint.SourceOf(manifest, source.Name)

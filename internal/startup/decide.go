@@ -31,14 +31,22 @@ func Decide(facts Facts, intent Intent) Decision {
 func resolveIntent(facts *Facts, intent Intent) (d Decision, err error) {
 	last := facts.Last.Manifest
 	d = Decision{Intent: intent, Plan: facts.Outline, last: facts.Last}
+	resumes := last != nil && !d.Intent.StartOver && !IsEmptied(last)
+	if resumes && facts.Stored == nil {
+		return d, need{decodePlan{}}
+	}
+	if resumes && d.Intent.damage != nil {
+		if facts.Damage == nil {
+			return d, need{verifyState{}}
+		}
+		if d.Intent, err = d.Intent.replacingDamage(facts); err != nil {
+			return d, err
+		}
+	}
 	if facts.Deferred {
 		if d.Intent.Resnapshot, err = resolveResnapshots(d.Intent.Resnapshot, facts.Outline, last); err != nil {
 			return d, err
 		}
-	}
-	resumes := last != nil && !d.Intent.StartOver && !IsEmptied(last)
-	if resumes && facts.Stored == nil {
-		return d, need{decodePlan{}}
 	}
 	if resumes {
 		d.Intent.Resnapshot = sourcesOfTables(d.Intent.Resnapshot, facts.Stored)
@@ -102,7 +110,7 @@ func (a *analysis) build() error {
 		return err
 	}
 	if err := a.chooseMode(); err != nil {
-		return a.blameClientViews(err)
+		return a.blameResults(err)
 	}
 	a.noticeChangedModules()
 	if a.Mode == Finished {
@@ -117,6 +125,7 @@ func (a *analysis) build() error {
 	if err := a.protectState(); err != nil {
 		return err
 	}
+	a.recordIncidents()
 	a.countStart()
 	a.complete()
 	return nil

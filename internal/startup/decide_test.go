@@ -41,6 +41,7 @@ import (
 //
 //	job             plays the events in its input, and keeps the world for the next commands
 //	attempts        plays further events in a copy of that world, and describes each start
+//	incidents       is like attempts, but also lists the job's incidents
 //	check-repairs   prints the verdict of CheckRepair on the flags in each line of its input
 //
 // world.play lists the events.
@@ -56,6 +57,9 @@ func TestDecide(t *testing.T) {
 				return ""
 			case "attempts":
 				return job.fork(t).tell(d.Input)
+			case "incidents":
+				w := job.fork(t)
+				return w.tell(d.Input) + w.describeIncidents()
 			case "check-repairs":
 				return job.fork(t).checkRepairs(d.Input)
 			}
@@ -168,6 +172,7 @@ type world struct {
 	idPrefix           string
 	submitted          map[string]int // see newID
 	unreadable         error          // as in Attempt
+	elapsed            time.Duration
 	store              *checkpoint.Store
 	process            process
 	starts             []startRecord

@@ -71,7 +71,7 @@ const (
 	CheckBucket       ActionKind = "check the bucket"
 	ClaimOutputs      ActionKind = "reconcile and claim the destinations"
 	StoreScript       ActionKind = "store the script"
-	SaveState         ActionKind = "save the state of failed views"
+	SaveState         ActionKind = "save the state of failed results"
 )
 
 func (d *Decision) notice(format string, args ...any) {
@@ -120,7 +120,14 @@ func (a *analysis) bind(schemas map[string]*arrow.Schema) (*planner.Graph, error
 	return b.graph, b.err
 }
 
-func (a *analysis) isDamaged() bool { return a.facts.Damage != nil && len(a.facts.Damage.Objects) > 0 }
+func (a *analysis) isDamaged() bool { return len(a.badObjects()) > 0 }
+
+func (a *analysis) badObjects() []checkpoint.BadObject {
+	if a.facts.Damage == nil {
+		return nil
+	}
+	return a.facts.Damage.Objects
+}
 
 // plural returns a number with its noun, as in "1 row" and "1,500 rows".
 func plural(n int64, noun string) string {

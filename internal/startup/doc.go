@@ -10,6 +10,13 @@
 // job from running. The first manifest records the outcomes of the requests along with their
 // effect.
 //
+// # Healing
+//
+// Whatever can be computed again from its sources is computed again. What cannot is set aside with
+// a savepoint of its state, and waits for consent. [Containment] makes that decision from what a
+// result reads, never from who has created it. Only an edit of the program can be a mistake for
+// which a start is refused.
+//
 // # Deciding
 //
 // [Decide] is a pure function of [Facts] and [Intent]. Which facts it needs depends on its earlier

@@ -50,7 +50,7 @@ func (a *analysis) edit(old *pb.Manifest, isWrittenAsBefore bool) error {
 		return a.facts.cannotResume(other, "Omit --partitions: the job keeps its partition count")
 	}
 	if err := a.checkEdit(d); err != nil {
-		return err
+		return a.blameDatabase(d, err)
 	}
 	if a.Manifest, err = d.Manifest(old); err != nil {
 		return err
@@ -125,7 +125,7 @@ func (a *analysis) decideEdit(old *pb.Manifest, isWrittenAsBefore bool) (d edit.
 		Resnapshot:     a.intent.Resnapshot,
 		Retyped:        a.intent.retypedTables(a.stored),
 		Rebuild:        a.intent.Rebuild,
-		Damaged:        a.isDamaged(),
+		Damaged:        a.badObjects(),
 		ReplacesOutput: a.intent.Existing == ReplaceExisting,
 		Discovers:      func(source *plan.Node) bool { return DiscovererOf(source) != nil },
 		Partitions:     a.intent.partitions(),
@@ -135,7 +135,7 @@ func (a *analysis) decideEdit(old *pb.Manifest, isWrittenAsBefore bool) (d edit.
 	if facts.SetAside, err = setAside(a.facts.Outline, a.intent, old); err != nil {
 		return d, err
 	}
-	facts.SetAside = append(facts.SetAside, a.dispensableViews()...)
+	facts.SetAside = append(facts.SetAside, a.dispensableResults()...)
 	for _, source := range slices.Concat(in.Sources, in.Added) {
 		facts.Sources[source.Node.Name] = source.entry(a.intent)
 	}
@@ -219,6 +219,55 @@ func (a *analysis) checkEdit(d edit.Decision) error {
 		}
 	}
 	return nil
+}
+
+// blameDatabase turns the refusal of an edit that nobody has made into rejections. The job has
+// planned some results anew, because their database has changed, and they cannot follow that.
+func (a *analysis) blameDatabase(d edit.Decision, refusal error) error {
+	stored, in := a.facts.Stored, a.intent
+	isRequested := in.clients.applied != nil || in.repairs.applied != nil || in.asksForSnapshot() || in.Rebuild != nil
+	if isRequested || in.damage != nil || a.isEditOfScript() {
+		return refusal
+	}
+	// Otherwise the cause is a new version of Sabot, or other input, which the operator has chosen.
+	if in.remedied == nil && plan.Hash(stored.Mirrors) == plan.Hash(a.facts.Input.Plan.Mirrors) {
+		return refusal
+	}
+	all := slices.Concat(in.remedied, in.Rejections)
+	known := len(all)
+	for _, item := range d.Items {
+		if item.Outcome < edit.Dropped {
+			continue
+		}
+		isSubject := func(r *pb.Result) bool {
+			return r.Failure == nil && r.Name == item.Name && checkpoint.KindOfResult(r) == item.Kind
+		}
+		i := slices.IndexFunc(a.resumed.Results, isSubject)
+		if i < 0 || stored.Node(a.resumed.Results[i].Operator) == nil {
+			continue // It may be a table or an operator of such a result.
+		}
+		r := checkpoint.NewRejection(a.resumed.Results[i].Operator, pb.Rejection_CHANGED_DEFINITION,
+			"its database has changed something that it depends on: "+item.Reason)
+		if !slices.ContainsFunc(all, func(other *pb.Rejection) bool { return isSameRejection(other, r) }) {
+			all = append(all, r)
+		}
+	}
+	if len(all) == known || !a.storedContainment().CanContinue(a.resumed, all) {
+		return refusal
+	}
+	return rejected{all, !a.storedContainment().CanSetAside(a.resumed, all)}
+}
+
+// awaitsUndo reports whether a result is still being built for an edit that only the operator can undo.
+// The job itself undoes the statement of a client.
+func awaitsUndo(p *plan.Plan, manifest *pb.Manifest, result *plan.Node) bool {
+	isOfClient := result.View != nil && p.Script.ClientViews()[result.View.Name]
+	return checkpoint.Building(manifest, result.Name) && !isOfClient
+}
+
+// isEditOfScript reports whether the operator has changed the job's program since its last commit.
+func (a *analysis) isEditOfScript() bool {
+	return a.facts.Stored == nil || a.facts.Stored.Program != a.facts.Outline.Program
 }
 
 // changes describes the items of d that have one of the given outcomes. It omits kept items that

@@ -18,7 +18,7 @@ const (
 		"for a cluster, use sabot stop --drain. Then start this program"
 	LossHelp = "Undo the change to resume, accept the loss with --allow-state-loss " +
 		"(to allow a rollback, first run sabot savepoint create NAME), or start over with --fresh"
-	setAsideHelp = "Fix the cause to resume without a loss, or set these views aside with --allow-state-loss"
+	setAsideHelp = "Undo the change of the job or its source to resume without a loss, or set these results aside with --allow-state-loss"
 )
 
 // ResumeError is the refusal of a job that cannot resume from its checkpoint.

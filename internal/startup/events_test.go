@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"google.golang.org/protobuf/proto"
@@ -19,7 +20,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/base/clock"
 	"github.com/sabot-stream/sabot/internal/control/request"
-	"github.com/sabot-stream/sabot/internal/plan"
+	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/objstore/mem"
 	"github.com/sabot-stream/sabot/sqljob"
 )
@@ -37,6 +38,8 @@ import (
 //	outage T, recover T           begins or ends an outage of an input, a destination or "claims"
 //	deny T, fence T, allow T      makes these return a lasting error of that kind, or ends it
 //	damage                        makes the manifest unreadable
+//	lose                          deletes the object with the job's state
+//	wait DURATION                 advances the clock
 //	fail CAUSE [NAME [COLUMN]]    ends the term with a pb.Rejection of a result or a table
 //	checkpoint                    completes all builds and copies
 //	start [FLAGS]                 starts a new process with the current script
@@ -83,12 +86,28 @@ func (w *world) play(event string) {
 		delete(w.faults, rest)
 	case "damage":
 		w.unreadable = base.WithKind(base.Corrupt, errors.New("the manifest is damaged"))
+	case "lose":
+		if err := w.store.Bucket.Delete(w.t.Context(), packKey); err != nil {
+			w.t.Fatal(err)
+		}
+		// The start asks CURRENT whether the object is garbage.
+		if _, err := w.store.Commit(w.t.Context(), proto.CloneOf(w.last), objstore.Absent); err != nil {
+			w.t.Fatal(err)
+		}
+	case "wait":
+		d, err := time.ParseDuration(rest)
+		if err != nil {
+			w.t.Fatal(err)
+		}
+		w.elapsed += d
 	case "fail":
 		w.process.failed = append(w.process.failed, w.rejection(args))
 	case "checkpoint":
 		w.checkpoint()
 	case "start":
-		w.launch(w.parseFlags(args))
+		flags := slices.DeleteFunc(slices.Clone(args), func(flag string) bool { return flag == "--no-self-healing" })
+		w.launch(w.parseFlags(flags))
+		w.process.flags.NoSelfHealing = len(flags) < len(args)
 		w.lead(event)
 	case "crash":
 		w.launch(request.Request{})
@@ -135,6 +154,14 @@ func (w *world) tell(events string) string {
 	var out strings.Builder
 	for _, s := range w.starts {
 		out.WriteString(s.String())
+	}
+	return out.String()
+}
+
+func (w *world) describeIncidents() string {
+	var out strings.Builder
+	for _, x := range w.last.Incidents {
+		fmt.Fprintf(&out, "incident %s of %s: %s\n", x.Kind, x.Subject, abridged(x.Text))
 	}
 	return out.String()
 }
@@ -257,6 +284,9 @@ func (w *world) rejection(args []string) *pb.Rejection {
 	r := &pb.Rejection{Cause: pb.Rejection_Cause(cause), Error: "(" + strings.Join(args, " ") + ")"}
 	if len(args) > 1 {
 		r.Operator = w.operatorOf(args[1])
+		if concernsSource(r) && w.plan.Node(args[1]) != nil { // A mirrored table is also a result of that name.
+			r.Operator = args[1]
+		}
 	}
 	if len(args) > 2 {
 		r.Column = args[2]
@@ -265,7 +295,7 @@ func (w *world) rejection(args []string) *pb.Rejection {
 }
 
 // operatorOf returns the operator of a result, or the first source of a table. The name "index"
-// stands for the first index, and "recursion" for the first check of max_depth.
+// stands for the first index.
 func (w *world) operatorOf(name string) string {
 	for _, r := range w.last.Results {
 		if r.Name == name && r.Failure == nil {
@@ -275,8 +305,7 @@ func (w *world) operatorOf(name string) string {
 	for _, n := range w.plan.Nodes {
 		switch {
 		case n.Source != nil && (n.Name == name || n.TableName() == name),
-			n.Index != nil && name == "index",
-			n.Filter != nil && n.Filter.Calls(plan.Assert) && name == "recursion":
+			n.Index != nil && name == "index":
 			return n.Name
 		}
 	}
@@ -293,6 +322,9 @@ func (w *world) checkpoint() {
 	m.Epoch++
 	m.Checkpointed = true
 	m.Build, m.Copying, m.Outputs = nil, nil, nil
+	if m.Losses != nil {
+		m.Losses.Copying = false
+	}
 	for _, s := range checkpoint.Splits(m) {
 		s.Position, s.Rows = "10", 10
 		if s.Copy == pb.TableCopy_FIRST_COPY || s.Copy == pb.TableCopy_NEXT_COPY {
@@ -345,7 +377,7 @@ func (w *world) env() *Env {
 			w.t.Fatal(err)
 		}
 		outline.Program = outline.Digest()
-		w.process.env = &Env{Job: Job{Outline: outline}, Bucket: "b", Store: w.store, Clock: stoppedClock{clock.Real()},
+		w.process.env = &Env{Job: Job{Outline: outline}, Bucket: "b", Store: w.store, Clock: stoppedClock{clock.Real(), w},
 			Log: slog.New(slog.DiscardHandler), Notice: func(string) {}}
 	}
 	return w.process.env
@@ -359,11 +391,12 @@ const maxTries = 50
 func (w *world) lead(event string) {
 	for range maxTries {
 		if p := &w.process; p.inTerm {
-			if p.failed != nil && !(Containment{Plan: w.plan}).CanContinue(w.last, p.failed) {
+			containment := Containment{Plan: w.plan, NoSelfHealing: p.flags.NoSelfHealing}
+			if p.failed != nil && !containment.CanContinue(w.last, p.failed) {
 				w.starts = append(w.starts, startRecord{event: event, err: errCannotContinue, before: w.last})
 				return
 			}
-			p.next = p.next.NextTerm(p.failed, w.plan, w.last)
+			p.next = p.next.NextTerm(p.failed, containment, w.last)
 			p.inTerm, p.failed = false, nil
 		}
 		s := w.begin(event)

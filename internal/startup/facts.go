@@ -27,9 +27,9 @@ type Facts struct {
 
 	Stored   *plan.Plan // the plan of Last; nil unless the start continues that run
 	Resolved *plan.Plan
-	Unbound  map[string]string // the errors of the client views that Resolved lacks, by name
-	Replay   *bool             // whether a replay of dead letters waits for the job to be reopened
-	Damage   *Damage           // of the state of Last
+	Unbound  map[planner.Result]string // the errors of the results that Resolved lacks, because they do not compile
+	Replay   *bool                     // whether a replay of dead letters waits for the job to be reopened
+	Damage   *Damage                   // of the state of Last
 	Input    *Input
 
 	types *planner.TypeCache // affects no decision; may be nil

@@ -30,14 +30,57 @@ func dueForRetry(intent Intent, last *pb.Manifest, now time.Time) (names []strin
 		if checkpoint.IsDeclined(r) {
 			continue // each listing of its mirror decides that
 		}
-		if r.Failure.LosesInput || r.Failure.Cause == pb.Rejection_UNBOUND {
+		if r.Failure.LosesInput || isUnboundView(r) {
 			continue // see LeftOut
 		}
-		if !mustWait || hasWaited(r, now) || intent.MaxBad > r.Failure.MaxBad {
+		if !mustWait || hasWaited(last, r, now) || intent.MaxBad > r.Failure.MaxBad {
 			names = append(names, r.Name)
 		}
 	}
 	return names
+}
+
+// dueInTerm returns the failed results that a running job builds again, because their wait is over.
+func dueInTerm(flags Flags, last *pb.Manifest, now time.Time) (due []*pb.Result) {
+	if flags.UntilIdle || flags.NoSelfHealing {
+		return nil
+	}
+	// A start gives up all of its retries if one fails, so each error gets a start of its own.
+	shared := ""
+	for _, r := range checkpoint.FailedResults(last) {
+		switch {
+		case r.Failure.LosesInput, !hasWaited(last, r, now): // it waits for consent, or for its time
+		case r.Mirror != "": // each listing of its mirror decides that
+		case r.Failure.Cause == pb.Rejection_CRASHES: // another build would kill this process too
+		case isUnboundView(r):
+			due = append(due, r)
+		case shared == "" || shared == r.Failure.Error:
+			due, shared = append(due, r), r.Failure.Error
+		}
+	}
+	return due
+}
+
+// namesToRetry returns Intent.Retry for some due results.
+func namesToRetry(due []*pb.Result) (names []string) {
+	for _, r := range due {
+		if !isUnboundView(r) {
+			names = append(names, r.Name)
+		}
+	}
+	return names
+}
+
+// IsRetryDue reports whether a running job must end its term, so that a start can build a failed
+// result again.
+func IsRetryDue(flags Flags, manifest *pb.Manifest, now time.Time) bool {
+	return dueInTerm(flags, manifest, now) != nil
+}
+
+// isUnboundView reports whether a failed view lacks something that it reads, so that every start
+// compiles it. That is not safe for a sink, because its destination may then fail the start.
+func isUnboundView(r *pb.Result) bool {
+	return !r.Sink && (r.Failure.Cause == pb.Rejection_UNBOUND || r.Failure.Cause == pb.Rejection_DROPPED_COLUMN)
 }
 
 // FailuresOfRun returns the failed results for which a short run ends with an error. A table that a mirror declines, or
@@ -62,7 +105,10 @@ func FailuresOfRun(manifest *pb.Manifest) []*pb.Result {
 
 // hasWaited reports whether the wait after a failure is over. A failure that is dated far ahead
 // stems from a wrong clock.
-func hasWaited(r *pb.Result, now time.Time) bool {
+func hasWaited(manifest *pb.Manifest, r *pb.Result, now time.Time) bool {
+	if r.Failure.Cause == pb.Rejection_LOST_LOG && checkpoint.CopyWait(manifest, now) > 0 {
+		return false
+	}
 	at := time.UnixMicro(r.FailedUs)
 	return now.Sub(at).Abs() >= checkpoint.RetryAt(r).Sub(at)
 }
@@ -116,7 +162,7 @@ func (a *analysis) findRejections() error {
 // rejectionsInFacts returns the errors of results that the description of the input and the manifest show.
 func (a *analysis) rejectionsInFacts() []*pb.Rejection {
 	if a.input.Err != nil {
-		return a.clientSourceRejections()
+		return a.sourceRejections()
 	}
 	found := slices.Concat(a.findDroppedColumns(), a.findChangedColumns(), a.findRelabeledColumns(),
 		a.findLostNames(), a.findUnboundBuilds())
@@ -143,17 +189,7 @@ func (a *analysis) countStart() {
 
 // storedContainment returns the Containment of the stored plan, with the connectors of the program.
 func (a *analysis) storedContainment() Containment {
-	connectors := map[string]any{}
-	for _, n := range a.Plan.Nodes {
-		connectors[n.Name] = n.Impl
-	}
-	p := new(*a.facts.Stored)
-	p.Nodes = slices.Clone(p.Nodes)
-	for i, n := range p.Nodes {
-		p.Nodes[i] = new(*n)
-		p.Nodes[i].Impl = connectors[n.Name]
-	}
-	return Containment{Plan: p}
+	return containmentOf(a.facts.Stored, a.facts.Outline, a.intent.Flags)
 }
 
 // newFailures returns the records of the results that the rejections fail. It omits those that the
@@ -166,7 +202,10 @@ func newFailures(outline *plan.Plan, intent Intent, last *pb.Manifest) (failed [
 	if err != nil {
 		return nil, err
 	}
-	seen, isFromClient := map[*plan.Node]bool{}, was.Script.ClientViews()
+	containment := containmentOf(was, outline, intent.Flags)
+	was = containment.Plan
+	var all []*plan.Node
+	causes := map[*plan.Node]*pb.Rejection{}
 	for _, rejection := range slices.Concat(intent.Rejections, intent.remedied) {
 		if rejection.Cause == pb.Rejection_CHANGED_DESTINATION { // the table is copied again at once
 			continue
@@ -179,32 +218,42 @@ func newFailures(outline *plan.Plan, intent Intent, last *pb.Manifest) (failed [
 			results = resultsLostTo(was, last, rejection)
 		}
 		for _, n := range results {
-			if seen[n] || checkpoint.RecordOf(last, n.Name) == nil {
-				continue
+			if causes[n] == nil && checkpoint.RecordOf(last, n.Name) != nil {
+				causes[n], all = rejection, append(all, n)
 			}
-			seen[n] = true
-			failure := &pb.ResultFailure{Error: rejection.Error, Cause: rejection.Cause, MaxBad: intent.MaxBad}
-			failure.Views = was.ViewsReadBy(n.Name)
-			failure.Definition = definitionOf(was, failure.Views)
-			failure.Inputs, _ = requiredInputs(last, was, n, exceedsDepth(was, rejection)) // see CanSetAside
-			r := checkpoint.Failed(last, was, n, failure, intent.rejectedAt)
-			if rejection.Cause == pb.Rejection_CRASHES { // each attempt stalls the other results, so waits are longer
-				r.Failures += checkpoint.MaxCrashes - 1
-			}
-			if n.IsMirrored() {
-				failure.Error = tableProblem(r, rejection)
-			}
-			failure.LosesInput = losesChanges(was, rejection.Cause, n)
-			if isRedefined(r, outline) {
-				continue
-			}
-			if n.View != nil && isFromClient[n.View.Name] && !failure.LosesInput {
-				failure.LosesInput = !Containment{Plan: was}.canBuildLater(last, n, results)
-			}
+		}
+	}
+	for _, n := range all {
+		r := containment.failedRecord(last, causes[n], n, all, intent.rejectedAt)
+		r.Failure.MaxBad = intent.MaxBad
+		// No edit gives a result the changes that a new copy skips.
+		isFixed := !slices.Contains(intent.remedied, causes[n]) && hasOtherDefinition(r, outline)
+		if !isFixed && !isRedefined(r, outline) {
 			failed = append(failed, r)
 		}
 	}
 	return failed, nil
+}
+
+// failedRecord returns the record of one of the failed results.
+func (c Containment) failedRecord(last *pb.Manifest, cause *pb.Rejection, n *plan.Node, failed []*plan.Node,
+	now time.Time) *pb.Result {
+	failure := &pb.ResultFailure{Error: cause.Error, Cause: cause.Cause, Views: c.Plan.ViewsReadBy(n.Name)}
+	failure.Definition = definitionOf(c.Plan, failure.Views)
+	failure.LosesInput = !c.canBuildLater(last, n, failed)
+	if failure.LosesInput && cause.Change != "" { // The remedy in the error is for a job that has stopped.
+		failure.Error = cause.Change
+	}
+	failure.Inputs, _ = requiredInputs(last, c.Plan, n) // or else it loses input
+	r := checkpoint.Failed(last, c.Plan, n, failure, now)
+	failure.Columns = columnsWithStar(c.Plan, r)
+	if cause.Cause == pb.Rejection_CRASHES { // each attempt stalls the other results, so waits are longer
+		r.Failures += checkpoint.MaxCrashes - 1
+	}
+	if n.IsMirrored() {
+		failure.Error = tableProblem(r, cause)
+	}
+	return r
 }
 
 // tableProblem returns the reason and the remedy for a mirrored table that has just failed. It
@@ -229,25 +278,37 @@ func definitionOf(p *plan.Plan, views []string) string {
 	for _, s := range p.Script {
 		isGeneral := s.View == "" && !s.IsFromClient() // a client's index or comment affects no result
 		if isGeneral || slices.Contains(views, s.View) {
-			texts = append(texts, strings.TrimSpace(s.Text))
+			texts = append(texts, strings.TrimSuffix(strings.TrimSpace(s.Text), ";")) // the last one may lack it
 		}
 	}
 	slices.Sort(texts)
 	return plan.Hash(texts)
 }
 
-// isRedefined reports whether an outline has changed or removed a failed result.
+// isRedefined reports whether an outline has removed a failed result, or has changed one that needs
+// no consent to be built again.
 func isRedefined(r *pb.Result, outline *plan.Plan) bool {
-	if r.Failure.LosesInput && r.Failure.Cause == pb.Rejection_RETYPED_COLUMN { // It may be a result of the script.
-		if r.Sink {
-			return outline.Node(r.Operator) == nil
+	if !r.Failure.LosesInput {
+		return hasOtherDefinition(r, outline)
+	}
+	for _, n := range outline.Nodes {
+		if result, ok := planner.ResultOf(n); ok && result == resultOf(r) {
+			return false
 		}
-		return !slices.ContainsFunc(outline.Script, func(s plan.Statement) bool { return s.View == r.Name })
 	}
-	if r.Failure.LosesInput || r.Failure.Cause == pb.Rejection_UNBOUND { // LeftOut decides when it is built again
-		return !outline.Script.ClientViews()[r.Name]
-	}
+	return r.Sink || !slices.ContainsFunc(outline.Script, func(s plan.Statement) bool { return s.View == r.Name })
+}
+
+func hasOtherDefinition(r *pb.Result, outline *plan.Plan) bool {
 	return r.Failure.Definition != definitionOf(outline, r.Failure.Views)
+}
+
+// resultOf returns the identity that a result has in an outline.
+func resultOf(r *pb.Result) planner.Result {
+	if r.Sink {
+		return planner.Result{Name: r.Operator, IsSink: true}
+	}
+	return planner.Result{Name: r.Name}
 }
 
 // LeftOut returns the records of the results that a start of an outline from last does not build,
@@ -258,13 +319,13 @@ func LeftOut(outline *plan.Plan, intent Intent, last *pb.Manifest, now time.Time
 	}
 	isRetried := map[string]bool{} // by error, which a result shares with its readers
 	for _, r := range checkpoint.FailedResults(last) {
-		// A snapshot changes the input. If it follows a migration, however, a result that no longer
-		// compiles must not prevent it.
-		isDue := len(intent.Resnapshot) > 0 && intent.remedied == nil
+		// A snapshot changes the input. If the job has decided on it, however, a result that still
+		// fails must not prevent it.
+		isDue := intent.asksForSnapshot()
 		if r.Mirror != "" {
 			// A running job tries it again too, since it lists the tables anyway. A short run does so only at its
 			// first start, or it might never end.
-			isDue = checkpoint.IsDeclined(r) || (hasWaited(r, now) && !intent.UntilIdle)
+			isDue = checkpoint.IsDeclined(r) || (hasWaited(last, r, now) && !intent.UntilIdle)
 		}
 		if isDue || slices.Contains(intent.Rebuild, r.Name) || slices.Contains(intent.Retry, r.Name) {
 			isRetried[r.Failure.Error] = true
@@ -272,7 +333,7 @@ func LeftOut(outline *plan.Plan, intent Intent, last *pb.Manifest, now time.Time
 	}
 	failed, err := newFailures(outline, intent, last)
 	for _, r := range checkpoint.FailedResults(last) {
-		isDue := isRetried[r.Failure.Error] || r.Failure.Cause == pb.Rejection_UNBOUND
+		isDue := isRetried[r.Failure.Error] || isUnboundView(r)
 		if r.Failure.LosesInput { // someone must accept that
 			isDue = slices.Contains(intent.Rebuild, r.Name)
 		}
@@ -286,18 +347,16 @@ func LeftOut(outline *plan.Plan, intent Intent, last *pb.Manifest, now time.Time
 // withoutResults returns the outline that a start compiles. It ignores the tables of mirrors, which
 // an outline lacks.
 func withoutResults(outline *plan.Plan, failed []*pb.Result) *plan.Plan {
-	var views, sinks []string
+	var results []planner.Result
 	for _, r := range failed {
-		if !r.Sink {
-			views = append(views, r.Name)
-		} else if r.Mirror == "" {
-			sinks = append(sinks, r.Operator)
+		if r.Mirror == "" {
+			results = append(results, resultOf(r))
 		}
 	}
-	if views == nil && sinks == nil {
+	if results == nil {
 		return outline
 	}
-	return planner.WithoutResults(outline, views, sinks)
+	return planner.WithoutResults(outline, results)
 }
 
 // setAside returns the operators of the results in the plan of old that have just failed. Either

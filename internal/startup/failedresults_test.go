@@ -57,10 +57,10 @@ func TestFailedResultsAreTriedAgain(t *testing.T) {
 func TestRepeatedRejectionStaysVital(t *testing.T) {
 	repeated, other := []*pb.Rejection{{Error: "again"}}, []*pb.Rejection{{Error: "dispensable"}}
 	a := Attempt{areVital: true, failedBefore: repeated}
-	if a.checkMaySetAside(repeated, newSnapshots) == nil {
+	if a.checkMaySetAside(Intent{Rejections: repeated}, nil, newSnapshots) == nil {
 		t.Error("a rejection that has outlasted its snapshot may set vital results aside")
 	}
-	if err := a.checkMaySetAside(other, newSnapshots); err != nil {
+	if err := a.checkMaySetAside(Intent{Rejections: other}, nil, newSnapshots); err != nil {
 		t.Errorf("a new rejection stops the job: %v", err)
 	}
 }

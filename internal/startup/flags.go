@@ -13,12 +13,13 @@ const (
 // Flags are the options of a process, which the user and its role determine. They never change, and
 // cause no action. The fields without a comment mean the same as in run.Options.
 type Flags struct {
-	Drain        bool
-	UntilIdle    bool
-	Partitions   int
-	Lanes        int
-	MaxBad       float64
-	DisableRules []string
+	Drain         bool
+	UntilIdle     bool
+	Partitions    int
+	Lanes         int
+	MaxBad        float64
+	DisableRules  []string
+	NoSelfHealing bool
 
 	// AllowStateLoss and Existing answer for the program that the process brings, so they apply to
 	// its first start.

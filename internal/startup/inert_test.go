@@ -175,9 +175,12 @@ func (s worldSink) Owners(context.Context) ([]connectors.Owner, string, error) {
 
 func (worldSink) SetOwners(context.Context, []connectors.Owner, string) error { return nil }
 
-// stoppedClock never advances, and never waits.
-type stoppedClock struct{ clock.Clock }
+// stoppedClock advances only with the event "wait", and never waits itself.
+type stoppedClock struct {
+	clock.Clock
+	w *world
+}
 
-func (stoppedClock) Now() time.Time { return time.Unix(1000, 0) }
+func (c stoppedClock) Now() time.Time { return time.Unix(1000, 0).Add(c.w.elapsed) }
 
 func (stoppedClock) Sleep(context.Context, time.Duration) error { return nil }

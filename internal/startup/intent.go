@@ -30,14 +30,20 @@ type Intent struct {
 	retyped     []*pb.Rejection // those of them whose tables get new sources, and are not in Resnapshot
 	rejectedAt  time.Time
 	isLaterTerm bool
-	// ownerAcceptsLoss also holds in later terms, because some errors of a source show only once it
-	// is read. The consent of a client covers only the effects of its own request.
-	ownerAcceptsLoss bool
+
+	damage        *pb.Rejection // has ended the previous term; may be nil
+	damagedTables []string      // those of Resnapshot that replace the damaged state
+	due           []*pb.Result  // see dueInTerm
 
 	repairs repairs
 	clients clientEdit
 
-	misfits map[string]string // the errors of the client views that count as unbound, by name
+	misfits map[planner.Result]string // the errors of the results that count as unbound
+}
+
+// asksForSnapshot reports whether the owner, rather than the job itself, wants tables to be read again.
+func (in Intent) asksForSnapshot() bool {
+	return len(in.Resnapshot) > 0 && in.remedied == nil && in.damagedTables == nil
 }
 
 // wasStandby reports whether the start only continues the work of another leader.
@@ -89,7 +95,8 @@ func (in Intent) checkRebuild(p *plan.Plan, last *pb.Manifest) error {
 		// The request of a client has been checked already.
 		if r.Failure.LosesInput && slices.Contains(in.Rebuild, r.Name) && !in.AllowStateLoss && in.clients.applied == nil {
 			return base.WithKind(base.Invalid, fmt.Errorf("--rebuild %s: input of its earlier rows may have "+
-				"expired; to build it from the input that remains, add --allow-state-loss", r.Name))
+				"expired; to build it from the input that remains, add --allow-state-loss.%s", r.Name,
+				checkpoint.RebuildCaution(r)))
 		}
 	}
 	for _, name := range in.Rebuild {

@@ -22,10 +22,11 @@ var invariants = []struct {
 	{"no request is refused or undone for the fault of another", trial.checkBlame},
 	{"no irreplaceable state is dropped without consent", trial.checkConsent},
 	{"an outage changes nothing", trial.checkOutage},
+	{"the job keeps running", trial.checkRunning},
 }
 
 // TestInvariants plays the combinations of up to two failures and two requests, each with and
-// without an outage. Only the full tier has time for them all. A failing case is printed in the
+// without an outage, and with each author of the failing views. Only the full tier has time for them all. A failing case is printed in the
 // format of the files in testdata.
 func TestInvariants(t *testing.T) {
 	// The strides are primes, so that a sample includes all values of each dimension.
@@ -49,14 +50,49 @@ func TestInvariants(t *testing.T) {
 			t.Parallel()
 			jobs := map[string]*world{}
 			for _, c := range sample {
-				if jobs[c.job()] == nil {
-					jobs[c.job()] = newJobWorld(t, c.job())
+				play := func(c combination, withoutOutage *trial) trial {
+					if jobs[c.job()] == nil {
+						jobs[c.job()] = newJobWorld(t, c.job())
+					}
+					return runTrial(t, c, jobs[c.job()], withoutOutage)
 				}
-				plain := runTrial(t, c, jobs[c.job()], nil)
-				runTrial(t, c, jobs[c.job()], &plain)
+				plain := play(c, nil)
+				play(c, &plain)
+				if c.author == "client" {
+					c.author = "script"
+					compareAuthors(t, plain, play(c, nil))
+				}
 			}
 		})
 	}
+}
+
+// compareAuthors fails if the outcome of a combination depends on who has created its views.
+func compareAuthors(t *testing.T, ofClient, ofScript trial) {
+	got, want := ofClient.describeOutcome(), ofScript.describeOutcome()
+	if !slices.Equal(got, want) {
+		t.Fatalf("got %q for a client's views, but %q for the script's\n\njob\n%s\n----\n\nattempts\n%s\n----\n%s\n%s",
+			got, want, ofClient.job(), ofClient.events(false), ofClient.tell(""), ofScript.tell(""))
+	}
+}
+
+// describeOutcome lists the fates of the requests and the results.
+func (tr trial) describeOutcome() (lines []string) {
+	for _, o := range tr.outcomes() {
+		lines = append(lines, fmt.Sprintf("%s is refused: %t", o.GetId(), o.GetRefusal() != ""))
+	}
+	for _, r := range tr.before.Results {
+		// If a first build fails, a client is still waiting for its statement, which is undone.
+		isNew := func(f failureKind) bool { return f.isNew && f.name == r.Name }
+		if slices.ContainsFunc(tr.failures, isNew) {
+			continue
+		}
+		// A start may rebuild a view for a migration, or leave the discovery to the reader.
+		fate := strings.Replace(fateOf(r.Name, tr.before, tr.last), "is built again", "continues", 1)
+		lines = append(lines, r.Name+" "+fate)
+	}
+	slices.Sort(lines)
+	return lines
 }
 
 // A trial is a combination that has been played.
@@ -158,28 +194,23 @@ func (tr trial) excuses(r requestKind, o *pb.Outcome) bool {
 	if !r.isOfOwner() {
 		return false
 	}
-	if strings.Contains(o.GetRefusal(), "does not respond") { // Its sender must repeat it after the outage.
-		return true
-	}
-	// A snapshot also builds the failed results again, which a view of the script may not survive.
-	return strings.Contains(r.event, "--resnapshot") && tr.author == "script" &&
-		strings.Contains(o.GetRefusal(), "job.sql")
+	return strings.Contains(o.GetRefusal(), "does not respond") // Its sender must repeat it after the outage.
 }
 
+func (tr trial) checkRunning() error { return tr.starts[len(tr.starts)-1].err }
+
 func (tr trial) checkConsent() error {
-	ownerConsents := tr.flag != ""
 	irreplaceable := []string{"sums", "maxima", "minima"}
 	for i, o := range tr.outcomes() {
 		if r := tr.requests[i]; o != nil && !isRefusal(o) && r.givesUp != "" {
 			irreplaceable = slices.DeleteFunc(irreplaceable, func(view string) bool { return view == r.givesUp })
-			ownerConsents = ownerConsents || r.isOfOwner()
 		}
 	}
 	maySetAside := map[string]bool{}
 	for _, f := range tr.failures {
 		if f.input == "stream" {
 			irreplaceable = append(irreplaceable, f.name)
-			maySetAside[f.name] = tr.author == "client" && (f.byClient || ownerConsents)
+			maySetAside[f.name] = true
 		}
 	}
 	for _, view := range irreplaceable {

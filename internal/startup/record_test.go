@@ -68,6 +68,7 @@ func describeAttempt(d Decision, err error) string {
 			add("snapshot of", []string{r.Operator})
 		}
 	}
+	add("replace the state of", d.Intent.damagedTables)
 	add("undo the build of", in.clients.undone)
 	var causes []string
 	for _, r := range in.Rejections {

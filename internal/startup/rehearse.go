@@ -2,6 +2,7 @@ package startup
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
@@ -27,7 +28,22 @@ func Rehearse(ctx context.Context, env *Env, intent Intent, last *pb.Manifest) (
 	if slices.ContainsFunc(d.Actions, func(a Action) bool { return a.Kind == CheckSinks }) {
 		err = newSinkChecker(quiet, d.basis, d.Graph, d.Manifest).check(ctx, nil)
 	}
+	if err == nil && !intent.AllowStateLoss {
+		err = checkSourcesKept(d)
+	}
 	return d.Change, err
+}
+
+// checkSourcesKept fails if a decision sets irreplaceable state aside for a source that this process
+// cannot read. The process may merely have a wrong password, while the leader still reads the source.
+func checkSourcesKept(d Decision) error {
+	for _, r := range checkpoint.FailedResults(d.Manifest) {
+		isNew := recordOf(d.last.Manifest, resultOf(r)).GetFailure() == nil
+		if isNew && r.Failure.LosesInput && r.Failure.Cause == pb.Rejection_SOURCE {
+			return base.WithKind(base.Invalid, errors.New(r.Failure.Error))
+		}
+	}
+	return nil
 }
 
 // Check goes through a start from last, which may be nil, as far as it can without writing. env must be

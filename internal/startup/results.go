@@ -1,6 +1,7 @@
 package startup
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -18,7 +19,7 @@ func (a *analysis) recordResults() error {
 	last := a.facts.Last.Manifest
 	unbound := a.unboundResults()
 	if !a.intent.continuesFailures(last) {
-		checkpoint.RecordFailures(a.Manifest, last, unbound)
+		a.recordFailures(unbound)
 		return nil
 	}
 	failed, err := newFailures(a.facts.Outline, a.intent, last)
@@ -33,7 +34,7 @@ func (a *analysis) recordResults() error {
 			failed = append(failed, r)
 			continue
 		}
-		if _, isUnbound := a.facts.Unbound[r.Name]; isUnbound && !r.Sink {
+		if _, isUnbound := a.facts.Unbound[resultOf(r)]; isUnbound {
 			continue // it has a new record
 		}
 		n := a.successorOf(r)
@@ -43,14 +44,77 @@ func (a *analysis) recordResults() error {
 		if err := a.requireInputs(r, n); err != nil {
 			return err
 		}
-		if a.isDamaged() && r.Rows != nil {
-			r = proto.CloneOf(r)
-			r.Rows.Stage = nil
-		}
 		failed = append(failed, r)
 	}
-	checkpoint.RecordFailures(a.Manifest, last, append(failed, unbound...))
+	a.recordFailures(append(failed, unbound...))
 	return nil
+}
+
+// recordFailures adds the records of failed results to the first manifest.
+func (a *analysis) recordFailures(failed []*pb.Result) {
+	last := a.facts.Last.Manifest
+	for i, r := range failed {
+		if checkpoint.HasDamagedRows(last, r, a.badObjects()) {
+			failed[i] = proto.CloneOf(r)
+			failed[i].Rows.Stage = nil
+		}
+	}
+	checkpoint.RecordFailures(a.Manifest, last, failed)
+	// A retry that has not even begun a build counts as a failure too, or it would be due again at once.
+	for _, r := range checkpoint.FailedResults(a.Manifest) {
+		if slices.ContainsFunc(a.intent.due, func(due *pb.Result) bool { return resultOf(due) == resultOf(r) }) {
+			r.Failures++
+			r.FailedUs = a.facts.Now.UnixMicro()
+		}
+	}
+}
+
+// recordIncidents notes in the first manifest what the start does although nobody has asked for it.
+func (a *analysis) recordIncidents() {
+	if a.resumed == nil {
+		return
+	}
+	last, in := a.facts.Last.Manifest, a.intent
+	isNoted := map[[2]string]bool{}
+	note := func(kind pb.Incident_Kind, subject, cause string) {
+		if key := [2]string{kind.String(), subject}; !isNoted[key] {
+			isNoted[key] = true
+			incident := checkpoint.NewIncident(kind, subject, cause, a.facts.Now)
+			a.Manifest.Incidents = checkpoint.AddIncident(a.Manifest.Incidents, incident)
+			a.MustCommit = true
+		}
+	}
+	for _, r := range in.remedied {
+		note(pb.Incident_NEW_COPY, nameOfTable(a.facts.Stored, subjectOfCopy(a.facts.Stored, r)), cmp.Or(r.Change, r.Error))
+	}
+	for _, table := range in.damagedTables {
+		note(pb.Incident_NEW_COPY, nameOfTable(a.facts.Stored, table), "the job's state is damaged: "+checkpoint.DescribeBad(a.badObjects()))
+	}
+	for _, r := range in.Rejections {
+		if r.Cause == pb.Rejection_CHANGED_DESTINATION {
+			note(pb.Incident_NEW_COPY, checkpoint.RecordOf(last, r.Operator).GetName(), r.Error)
+		}
+	}
+	for _, r := range checkpoint.FailedResults(a.Manifest) {
+		hasFailedBefore := func(was *pb.Result) bool { return was.Name == r.Name && was.Sink == r.Sink }
+		if !checkpoint.IsDeclined(r) && !slices.ContainsFunc(checkpoint.FailedResults(last), hasFailedBefore) {
+			note(pb.Incident_FAILED_RESULT, r.Name, checkpoint.FailureReason(r))
+		}
+	}
+	losesLog := func(r *pb.Rejection) bool { return r.Cause == pb.Rejection_LOST_LOG }
+	if in.damagedTables != nil || slices.ContainsFunc(slices.Concat(in.remedied, in.Rejections), losesLog) {
+		checkpoint.CountLoss(a.Manifest, last, a.facts.Now)
+	}
+}
+
+// nameOfTable returns the name by which users know a table, given that of its first source.
+func nameOfTable(p *plan.Plan, table string) string {
+	for _, n := range p.Nodes {
+		if n.Source != nil && n.TableName() == table && n.Mirror != nil && !n.IsMirrorCatalog() {
+			return n.Mirror.Name + "." + n.Mirror.Schema + "." + n.Mirror.Table
+		}
+	}
+	return table
 }
 
 // successorOf returns the view or sink of the plan that has the name of a failed one, or nil.

@@ -1,10 +1,12 @@
 package startup
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"google.golang.org/protobuf/proto"
 
@@ -16,81 +18,170 @@ import (
 	"github.com/sabot-stream/sabot/internal/planner"
 )
 
-// A client view is unbound if its query no longer compiles, because an edit or a migration has removed something
-// that it reads. The job sets it aside, and each later start compiles it again.
+// A result is unbound if its query no longer compiles, because a migration, an edit or a client has
+// removed something that it reads. The job sets it aside, and later starts compile it again. Only a
+// statement that someone has just written is a mistake, for which the start is refused.
 
-// compile is planner.Compile, but continues without the stored statements of clients that have mistakes. It returns
-// the errors of these views by name. An index or a comment that no longer fits its view is dropped.
+// compile is planner.Compile, but continues without the unbound results, and returns their errors.
+// A client's index or comment that no longer fits its view is dropped.
 func (d *describer) compile(env *Env, intent Intent, outline *plan.Plan, req planner.Start) (p *plan.Plan,
-	unbound map[string]string, err error) {
-	unbound = map[string]string{}
+	unbound map[planner.Result]string, err error) {
+	unbound = map[planner.Result]string{}
+	found := maps.Clone(intent.misfits)
 	for _, s := range outline.Script {
-		why, isMisfit := intent.misfits[s.View]
-		if isMisfit && !intent.clients.hasApplied(s) && !slices.Contains(outline.Omitted, s.View) {
-			unbound[s.View] = why
-			outline = new(*outline)
-			outline.Omitted = append(slices.Clip(outline.Omitted), s.View)
+		if intent.clients.hasApplied(s) || slices.Contains(outline.Omitted, s.View) {
+			delete(found, planner.Result{Name: s.View})
 		}
 	}
 	for {
-		p, err = planner.Compile(outline, req)
-		if err == nil {
-			err = intent.checkRetriesNotWidened(d.old, p)
+		if len(found) > 0 {
+			maps.Copy(unbound, found)
+			outline = planner.WithoutResults(outline, slices.Collect(maps.Keys(found)))
 		}
-		mistakes, ok := errors.AsType[planner.ClientErrors](err)
-		if !ok || d.ctx.Err() != nil {
+		p, err = planner.Compile(outline, req)
+		if d.ctx.Err() != nil {
 			return p, unbound, err
 		}
-		outline = new(*outline)
-		outline.Script, outline.Omitted = slices.Clone(outline.Script), slices.Clone(outline.Omitted)
-		for _, m := range mistakes {
-			s := m.Statement
-			switch {
-			case intent.clients.hasApplied(s):
+		ofClients, _ := errors.AsType[planner.ClientErrors](err)
+		ofProgram, _ := errors.AsType[*planner.ProgramErrors](err)
+		switch {
+		case err == nil:
+			if found = intent.widenedRetries(d.old, d.was, outline, p); len(found) == 0 {
+				return p, unbound, nil
+			}
+		case ofProgram != nil:
+			if found = d.excuseProgram(intent, outline, ofProgram, unbound); len(found) == 0 {
 				return nil, nil, err
-			case base.KindOf(d.failure) == base.Retry: // the view is fine, and the start waits for its source
-				return nil, nil, d.failure
-			case s.View != "":
-				unbound[s.View] = checkpoint.StorableError(m.Message)
-				outline.Omitted = append(outline.Omitted, s.View)
-			case s.IsPlainView(): // It stays, and its readers get the error.
-				outline.Omitted = append(outline.Omitted, s.Client.View)
-			default:
-				env.noticeOnce(fmt.Sprintf("Dropping %q, which a client has added: %s.", s.Text, m.Message))
-				outline.Script = slices.DeleteFunc(outline.Script, func(other plan.Statement) bool { return other == s })
+			}
+		case ofClients != nil:
+			if slices.ContainsFunc(ofClients, func(m planner.ClientError) bool { return intent.clients.hasApplied(m.Statement) }) {
+				return nil, nil, err
+			}
+			outline, found = withoutMistakes(env, outline, ofClients)
+		default:
+			return nil, nil, err
+		}
+		for result := range found {
+			r := recordOf(d.old, result)
+			if base.KindOf(d.failure) == base.Retry && r.GetFailure() == nil {
+				return nil, nil, d.failure // The result is fine, and the start waits for its source.
+			}
+			if slices.Contains(intent.Rebuild, r.GetName()) && intent.clients.applied == nil && err != nil {
+				return nil, nil, err // The owner must learn why it cannot be built.
 			}
 		}
 		d.failure = nil
 	}
 }
 
+// excuseProgram returns the results of the program that have mistakes, or nil if the start must be
+// refused for these. unbound has the results that the start has left out already.
+func (d *describer) excuseProgram(intent Intent, outline *plan.Plan, mistakes *planner.ProgramErrors,
+	unbound map[planner.Result]string) map[planner.Result]string {
+	found := map[planner.Result]string{}
+	for result, err := range mistakes.ByResult {
+		// If leaving the result out has not removed its mistake, another attempt would fail alike.
+		if _, isLeftOut := unbound[result]; isLeftOut || !isAsCommitted(d.old, d.was, outline, result) {
+			return nil
+		}
+		if mistake, ok := errors.AsType[*planner.ExcerptError](err); ok {
+			err = mistake.Err // The readers of a view must not see the script.
+		}
+		found[result] = checkpoint.StorableError(err.Error())
+	}
+	all := slices.Concat(slices.Collect(maps.Keys(found)), slices.Collect(maps.Keys(unbound)))
+	if !containmentOf(d.was, outline, intent.Flags).canUnbind(d.old, all) {
+		return nil
+	}
+	return found
+}
+
+// isAsCommitted reports whether an edit of the program cannot be the reason why one of its results
+// does not compile. last may be nil.
+func isAsCommitted(last *pb.Manifest, stored, outline *plan.Plan, result planner.Result) bool {
+	r := recordOf(last, result)
+	if r == nil {
+		return false
+	}
+	return stored.Program == outline.Program || (r.Failure != nil && !hasOtherDefinition(r, outline))
+}
+
+// canUnbind reports whether the job can continue without some results.
+func (c Containment) canUnbind(last *pb.Manifest, results []planner.Result) bool {
+	var rejections []*pb.Rejection
+	for _, result := range results {
+		if r := recordOf(last, result); r != nil && r.Failure == nil {
+			rejections = append(rejections, checkpoint.NewRejection(r.Operator, pb.Rejection_UNBOUND, ""))
+		}
+	}
+	return rejections == nil || c.CanSetAside(last, rejections)
+}
+
+// withoutMistakes returns an outline without the faulty statements of clients, apart from their
+// materialized views, whose errors it returns.
+func withoutMistakes(env *Env, outline *plan.Plan, mistakes planner.ClientErrors) (
+	*plan.Plan, map[planner.Result]string) {
+	views := map[planner.Result]string{}
+	outline = new(*outline)
+	outline.Script, outline.Omitted = slices.Clone(outline.Script), slices.Clone(outline.Omitted)
+	for _, m := range mistakes {
+		switch s := m.Statement; {
+		case s.View != "":
+			views[planner.Result{Name: s.View}] = checkpoint.StorableError(m.Message)
+		case s.IsPlainView(): // It stays, and its readers get the error.
+			outline.Omitted = append(outline.Omitted, s.Client.View)
+		default:
+			env.noticeOnce(fmt.Sprintf("Dropping %q, which a client has added: %s.", s.Text, m.Message))
+			outline.Script = slices.DeleteFunc(outline.Script, func(other plan.Statement) bool { return other == s })
+		}
+	}
+	return outline, views
+}
+
+// recordOf returns the record of a result in a manifest, or nil. The manifest may be nil.
+func recordOf(manifest *pb.Manifest, result planner.Result) *pb.Result {
+	for _, r := range manifest.GetResults() {
+		if resultOf(r) == result {
+			return r
+		}
+	}
+	return nil
+}
+
 // misfit is the error of an operator that has compiled, but does not fit the columns of the sources.
-// Only client views need the operator, so another attempt can treat these as unbound.
+// Another attempt can treat the results that need the operator as unbound.
 type misfit struct {
 	error
-	views map[string]string // as in Intent.misfits, including those of earlier attempts
+	results map[planner.Result]string // as in Intent.misfits, including those of earlier attempts
 }
 
 func (m misfit) Unwrap() error { return m.error }
 
-// blameClientViews turns the error of a start into a misfit if possible.
-func (a *analysis) blameClientViews(err error) error {
+// blameResults turns the error of a start into a misfit if possible.
+func (a *analysis) blameResults(err error) error {
 	mistake, ok := errors.AsType[*planner.NodeError](err)
-	if !ok || !a.Plan.TakesRequests() {
+	if !ok || !a.facts.Deferred {
 		return err
 	}
-	views, isFromClient := map[string]string{}, a.Plan.Script.ClientViews()
+	last, outline := a.facts.Last.Manifest, a.facts.Outline
+	results, isFromClient := map[planner.Result]string{}, outline.Script.ClientViews()
+	var ofProgram []planner.Result
 	for _, n := range resultsAfter(a.Plan, mistake.Node) {
-		if n.View == nil || !isFromClient[n.View.Name] {
+		result, _ := planner.ResultOf(n)
+		results[result] = checkpoint.StorableError(mistake.Reason)
+		if !result.IsSink && isFromClient[result.Name] { // The owner cannot correct it in the script.
+			continue
+		}
+		if n.IsMirrored() || !hasProgress(a.resumed) || !isAsCommitted(last, a.facts.Stored, outline, result) {
 			return err
 		}
-		views[n.View.Name] = checkpoint.StorableError(mistake.Reason)
+		ofProgram = append(ofProgram, result)
 	}
-	maps.Copy(views, a.intent.misfits)
-	if len(views) == len(a.intent.misfits) {
+	maps.Copy(results, a.intent.misfits)
+	if len(results) == len(a.intent.misfits) || (ofProgram != nil && !a.storedContainment().canUnbind(last, ofProgram)) {
 		return err
 	}
-	return misfit{err, views}
+	return misfit{err, results}
 }
 
 // findUnboundBuilds returns a rejection for each view that has lost its input during its first build,
@@ -99,81 +190,111 @@ func (a *analysis) findUnboundBuilds() (all []*pb.Rejection) {
 	if len(a.intent.clients.applied) > 0 { // The request that removes the input may yet be refused.
 		return nil
 	}
-	for _, n := range a.unboundNodes() {
+	for _, n := range a.unboundNodes(a.facts.Stored) {
+		if n.View == nil {
+			continue
+		}
 		builds := func(u plan.Undo) bool { return slices.Contains(u.Built, n.View.Name) }
 		if slices.ContainsFunc(a.intent.clients.undos, builds) && isBuildingAny(a.resumed, a.stored, []string{n.View.Name}) {
-			all = append(all, checkpoint.NewRejection(n.Name, pb.Rejection_SOURCE, a.facts.Unbound[n.View.Name]))
+			why := a.facts.Unbound[planner.Result{Name: n.View.Name}]
+			all = append(all, checkpoint.NewRejection(n.Name, pb.Rejection_SOURCE, why))
 		}
 	}
 	return all
 }
 
-// unboundResults returns the records of the views that the start has found unbound.
+// unboundResults returns the records of the results that the start has found unbound.
 func (a *analysis) unboundResults() (failed []*pb.Result) {
-	last, stored := a.facts.Last.Manifest, a.intent.clients.stored
-	for _, name := range slices.Sorted(maps.Keys(a.facts.Unbound)) {
-		r := checkpoint.RecordOfView(last, name)
-		switch {
-		case r == nil: // an undo has brought the view back, and nothing is left of it that a reader could see
+	if len(a.facts.Unbound) == 0 {
+		return nil
+	}
+	// Client views outlast a run, which Facts.Stored does not.
+	stored := cmp.Or(a.facts.Stored, a.intent.clients.stored, &plan.Plan{})
+	last, containment := a.facts.Last.Manifest, containmentOf(stored, a.facts.Outline, a.intent.Flags)
+	nodes := a.unboundNodes(containment.Plan)
+	for _, r := range last.GetResults() {
+		why, isUnbound := a.facts.Unbound[resultOf(r)]
+		if !isUnbound {
 			continue
-		case r.Failure != nil:
-			r = proto.CloneOf(r)
-		default:
-			n := stored.Node(r.Operator)
-			failure := &pb.ResultFailure{Views: stored.ViewsReadBy(n.Name)}
-			failure.LosesInput = !Containment{Plan: stored}.canBuildLater(last, n, a.unboundNodes())
-			failure.Inputs, _ = requiredInputs(last, stored, n, false) // if it cannot list them, LosesInput is set
-			r = checkpoint.Failed(last, stored, n, failure, a.facts.Now)
 		}
-		r.Failure.Cause, r.Failure.Error = pb.Rejection_UNBOUND, a.facts.Unbound[name]
-		if a.resumed == nil || a.isDamaged() {
+		if r.Failure == nil {
+			n := containment.Plan.Node(r.Operator)
+			cause := checkpoint.NewRejection(n.Name, pb.Rejection_UNBOUND, why+a.migrationBehind(containment.Plan, n))
+			r = containment.failedRecord(last, cause, n, nodes, a.facts.Now)
+		} else if r = proto.CloneOf(r); !strings.HasPrefix(r.Failure.Error, why) {
+			r.Failure.Error = why + knownMigration(r.Failure)
+		}
+		r.Failure.Cause = pb.Rejection_UNBOUND
+		if a.resumed == nil {
 			r.Rows.Stage, r.Failure.LosesInput = nil, false
-			a.thenNotice("Warning: the client view %q does not compile, and is set aside: %s", name, r.Failure.Error)
+			a.thenNotice("Warning: the client view %q does not compile, and is set aside: %s", r.Name, r.Failure.Error)
 		}
 		failed = append(failed, r)
 	}
 	return failed
 }
 
-// explainUnbound adds the errors of the unbound views to the items of an edit.
+// migrationBehind returns a clause about the migration for which the start plans a result anew, or "".
+func (a *analysis) migrationBehind(stored *plan.Plan, result *plan.Node) string {
+	for _, r := range a.intent.remedied {
+		if slices.Contains(resultsFailedBy(stored, a.facts.Last.Manifest, r), result) {
+			return ", because " + cmp.Or(r.Change, r.Error)
+		}
+	}
+	return ""
+}
+
+// knownMigration is like migrationBehind for a result that has failed before.
+func knownMigration(f *pb.ResultFailure) string {
+	switch f.Cause {
+	case pb.Rejection_DROPPED_COLUMN, pb.Rejection_CHANGED_TABLE, pb.Rejection_RETYPED_COLUMN:
+		reason, _, _ := strings.Cut(f.Error, "\n")
+		return ", because " + reason
+	}
+	return ""
+}
+
+// explainUnbound adds the errors of the unbound results to the items of an edit.
 func (a *analysis) explainUnbound(items []edit.Item) []edit.Item {
 	items = slices.Clone(items)
-	for i, item := range items {
-		why, isUnbound := a.facts.Unbound[item.Name]
-		if isUnbound && item.Kind == "view" && item.Outcome == edit.Removed {
-			items[i].Reason = "this client view no longer compiles, and is set aside: " + why
+	for _, r := range a.facts.Last.Manifest.GetResults() {
+		why, isUnbound := a.facts.Unbound[resultOf(r)]
+		for i := 0; isUnbound && i < len(items); i++ {
+			if item := &items[i]; item.Name == r.Name && item.Kind == checkpoint.KindOfResult(r) && item.Outcome == edit.Removed {
+				item.Reason = "it no longer compiles, and is set aside: " + why
+			}
 		}
 	}
 	return items
 }
 
-// unboundNodes returns the operators that the unbound views have in the stored plan.
-func (a *analysis) unboundNodes() []*plan.Node {
-	return a.storedViews(slices.Collect(maps.Keys(a.facts.Unbound)))
-}
-
-func (a *analysis) storedViews(names []string) (nodes []*plan.Node) {
-	if len(names) == 0 {
+// unboundNodes returns the operators that the unbound results have in a stored plan.
+func (a *analysis) unboundNodes(stored *plan.Plan) (nodes []*plan.Node) {
+	if len(a.facts.Unbound) == 0 {
 		return nil
 	}
-	for _, n := range a.intent.clients.stored.Nodes {
-		if n.View != nil && slices.Contains(names, n.View.Name) {
+	for _, n := range stored.Nodes {
+		result, isResult := planner.ResultOf(n)
+		if _, isUnbound := a.facts.Unbound[result]; isResult && isUnbound {
 			nodes = append(nodes, n)
 		}
 	}
 	return nodes
 }
 
-// dispensableViews returns the operators of the client views whose removal the edit need not check:
-// an undone view has never served, and protectState decides on an unbound one. If a request makes a
+// dispensableResults returns the operators of the results whose removal the edit need not check: an
+// undone view has never served, and protectState decides on an unbound result. If a request makes a
 // view unbound, its client must accept any loss.
-func (a *analysis) dispensableViews() (operators []string) {
-	nodes := a.storedViews(a.intent.clients.undone)
-	if len(a.intent.clients.applied) == 0 {
-		nodes = append(nodes, a.unboundNodes()...)
+func (a *analysis) dispensableResults() (operators []string) {
+	for _, n := range a.facts.Stored.Nodes {
+		if n.View != nil && slices.Contains(a.intent.clients.undone, n.View.Name) {
+			operators = append(operators, n.Name)
+		}
 	}
-	for _, n := range nodes {
-		operators = append(operators, n.Name)
+	if len(a.intent.clients.applied) == 0 {
+		for _, n := range a.unboundNodes(a.facts.Stored) {
+			operators = append(operators, n.Name)
+		}
 	}
 	return operators
 }

@@ -84,6 +84,9 @@ func (w *Worker) Serve(ctx context.Context, conn Coordinator) error {
 	if err != nil && ctx.Err() == nil && own {
 		failed := &pb.Failed{Error: secret.Redact(err.Error()), Kind: base.KindOf(err).String()}
 		failed.Rejections = lane.RejectionsOf(err)
+		if base.IsDamaged(err) { // The next start finds out whose state it is.
+			failed.Rejections = []*pb.Rejection{checkpoint.NewRejection("", pb.Rejection_DAMAGED_STATE, err.Error())}
+		}
 		sendErr := w.send(ctx, &pb.FromWorker{Message: &pb.FromWorker_Failed{Failed: failed}})
 		if sendErr == nil && failed.Rejections != nil {
 			return w.awaitVerdict(ctx, inbox, recvErr, err)

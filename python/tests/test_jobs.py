@@ -107,7 +107,7 @@ def test_start_does_not_wait_for_input(db, capsys):
 
 def test_failure_in_the_background(db, sell, caplog, eventually):
     sell("north,100")
-    job = db.start("shop.sql", on_bad_record="fail", **FAST)
+    job = db.start("shop.sql", on_bad_record="fail", no_self_healing=True, **FAST)
     sell("north,much")
     eventually(lambda: "job shop has failed" in caplog.text)
     with pytest.raises(sabot.Error, match="much"):

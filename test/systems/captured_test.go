@@ -80,6 +80,7 @@ func newCapturedTrial(t *testing.T, db *servertest.Database, seed uint64, mode s
 	c.Opt.Rate = []int{0, 400}[c.r.IntN(2)]      // chunks of four rows split transactions
 	c.Opt.Memory = []int64{0, 0, 2}[c.r.IntN(3)] // backpressure forces checkpoints inside them
 	c.Opt.UntilIdle = mode == "short"
+	c.Opt.NoSelfHealing = c.query.Logs // A log must get the corrections of a snapshot, and so must not be set aside.
 	return c
 }
 

@@ -23,6 +23,7 @@ type job struct {
 	caller caller // belongs to that goroutine
 
 	isFunction atomic.Bool // according to the last location
+	isDamaged  atomic.Bool // the next call must say that a reader has met damage
 
 	mu      sync.Mutex
 	queue   []*waiter // their call has not begun
@@ -122,7 +123,7 @@ func (j *job) serve() {
 		if batch, ticket = j.nextBatch(batch, ticket); len(batch) == 0 {
 			return
 		}
-		reply, err := j.call(request{Edit: hasEdit(batch), Ticket: ticket})
+		reply, err := j.call(request{Edit: hasEdit(batch), Verify: j.isDamaged.Swap(false), Ticket: ticket})
 		j.setWaiting(reply.Waiting)
 		ticket = reply.Ticket
 		answered := batch

@@ -27,6 +27,7 @@ const (
 type request struct {
 	Nonce  string `json:"nonce"`
 	Edit   bool   `json:"edit,omitempty"`   // as in coord.SyncRequest
+	Verify bool   `json:"verify,omitempty"` // likewise
 	Ticket string `json:"ticket,omitempty"` // from the previous reply, to keep waiting for the same round
 }
 

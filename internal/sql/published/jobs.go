@@ -161,6 +161,16 @@ func (j *Jobs) Commit(job string) (id [3]uint64) {
 	return id
 }
 
+// OpenedNames returns the jobs whose commits the statement has opened.
+func (j *Jobs) OpenedNames() (names []string) {
+	for name, commit := range j.opened {
+		if commit != nil {
+			names = append(names, name)
+		}
+	}
+	return names
+}
+
 // Opened returns the commit of a job that Catalog has found.
 func (j *Jobs) Opened(job string) *view.View { return j.opened[job] }
 

@@ -361,7 +361,7 @@ func (w *editWaiter) conclude(job storedJob) error {
 			w.warn(fmt.Sprintf("view %s.%s has been dropped meanwhile", w.edit.job, view))
 		} else if r.Failure != nil && slices.Contains(w.change.Built, view) {
 			return problem(sqlstate.DataException, "view %s.%s has its new definition, but has failed: %s", w.edit.job,
-				view, checkpoint.FailureForReaders(job.manifest, r.Failure))
+				view, checkpoint.FailureForReaders(job.manifest, r))
 		} else if built, err := job.commit.Find(view); err == nil && slices.Contains(w.change.Built, view) {
 			w.warnOfOmissions(w.edit.job, built.Name, built.Omitted)
 			w.noticeClock(job, view)
@@ -372,7 +372,7 @@ func (w *editWaiter) conclude(job storedJob) error {
 		isNew := checkpoint.RecordOfView(w.before.manifest, r.Name).GetFailure() == nil
 		readsChange := slices.ContainsFunc(r.Failure.Views, isTouched)
 		if (isNew && readsChange) || slices.Contains(awaited, r.Name) {
-			reason, _, _ := strings.Cut(checkpoint.FailureForReaders(job.manifest, r.Failure), "\n")
+			reason, _, _ := strings.Cut(checkpoint.FailureForReaders(job.manifest, r), "\n")
 			w.warn(fmt.Sprintf("view %s.%s is set aside, and keeps its last rows: %s", w.edit.job, r.Name, reason))
 		}
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/base/secret"
 	"github.com/sabot-stream/sabot/internal/parser"
 	"github.com/sabot-stream/sabot/internal/worker/inline"
@@ -45,6 +46,11 @@ func (x *execution) finish(err *error) {
 	x.databases.close()
 	if source, ok := errors.AsType[*inline.SourceError](*err); ok && errors.Is(source, connectors.ErrGaveWay) {
 		*err = errGaveWay(cmp.Or(x.inputs[source.Source], "a table"))
+	}
+	if base.KindOf(*err) == base.Corrupt {
+		for _, job := range x.jobs.OpenedNames() {
+			x.db.syncs.ReportDamage(job)
+		}
 	}
 	*err = x.locate(*err)
 	x.background.Wait()

@@ -197,9 +197,6 @@ func (c *changeLog) advise(err error) error {
 		}
 		if m != nil && change != nil && change.Source == s.in.name {
 			change.Source = m.Name + "." + m.Schema + "." + m.Table
-			if change.Kind == connectors.Incomplete || change.Kind == connectors.Diverged { // as is the log of the others
-				change.Source = m.Name
-			}
 		}
 		if !slices.Contains(names, name) {
 			names = append(names, name)
@@ -209,20 +206,49 @@ func (c *changeLog) advise(err error) error {
 		sources = []string{table.Source}
 	}
 	err = c.splits[0].in.impl.Capabilities().Advise(err, names...)
-	switch {
-	case changed == "":
+	if changed == "" && (change == nil || !change.LosesLog()) {
 		return inSources(err, sources...)
+	}
+	if changed != "" {
+		sources = []string{changed}
+	} else if unwilling := c.sourcesThatKeepChanges(); unwilling != nil {
+		sources = unwilling
+	}
+	var all []*pb.Rejection
+	for _, source := range sources {
+		r := checkpoint.NewRejection(source, causeOf(change), err.Error())
+		r.Change = checkpoint.StorableError(change.Error())
+		if r.Cause == pb.Rejection_CHANGED_TABLE || r.Cause == pb.Rejection_RETYPED_COLUMN {
+			r.Column = change.Column
+		}
+		all = append(all, r)
+	}
+	return Rejected(err, all...)
+}
+
+// sourcesThatKeepChanges returns the sources whose user has not accepted a gap in the log beforehand.
+func (c *changeLog) sourcesThatKeepChanges() (sources []string) {
+	for _, s := range c.splits {
+		if !s.in.spec.SkipLost {
+			sources = append(sources, s.in.name)
+		}
+	}
+	return sources
+}
+
+// causeOf classifies the change of one table, or the loss of the log of all tables.
+func causeOf(change *connectors.ChangeError) pb.Rejection_Cause {
+	switch {
+	case change.LosesLog():
+		return pb.Rejection_LOST_LOG
 	case change.Kind == connectors.Dropped:
-		return Rejected(err, checkpoint.NewRejection(changed, pb.Rejection_DROPPED_COLUMN, err.Error()))
+		return pb.Rejection_DROPPED_COLUMN
 	case change.Kind != connectors.Altered && !change.Kind.ConcernsColumn():
-		return Rejected(err, checkpoint.NewRejection(changed, pb.Rejection_LOST_INPUT, err.Error()))
+		return pb.Rejection_LOST_INPUT
+	case change.Kind == connectors.Retyped && change.Column != "":
+		return pb.Rejection_RETYPED_COLUMN
 	}
-	r := checkpoint.NewRejection(changed, pb.Rejection_CHANGED_TABLE, err.Error())
-	r.Column = change.Column
-	if change.Kind == connectors.Retyped && r.Column != "" {
-		r.Cause = pb.Rejection_RETYPED_COLUMN
-	}
-	return Rejected(err, r)
+	return pb.Rejection_CHANGED_TABLE
 }
 
 // readLog reads one chunk of each table and passes the rows to the operators.

@@ -48,8 +48,7 @@ type CallError struct {
 func (e *CallError) Error() string { return e.Err.Error() }
 func (e *CallError) Unwrap() error { return e.Err }
 
-// inSources is like InOperator for the error of a reader. The job continues only if no result of
-// the script needs the sources.
+// inSources is like InOperator for the error of a reader.
 func inSources(err error, sources ...string) error {
 	if err == nil || base.KindOf(err) != base.Invalid || RejectionsOf(err) != nil {
 		return err

@@ -90,7 +90,7 @@ func TestViewThatNoLongerCompiles(t *testing.T) {
 	s.stop()
 	var notices []string
 	err := s.runOnce(func(o *run.Options) { o.Notice = func(text string) { notices = append(notices, text) } })
-	const notice = `  removed: "a": this client view no longer compiles, and is set aside: there is no column "who"`
+	const notice = `  removed: "a": it no longer compiles, and is set aside: there is no column "who"`
 	if err == nil || !slices.Contains(notices, notice) {
 		t.Errorf("a short run with failed views ends with %v, and says %q", err, notices)
 	}

@@ -117,7 +117,7 @@ func TestReadersGetNoCausesFromAJobWithSecrets(t *testing.T) {
 
 	fails := func() {
 		t.Helper()
-		err := s.runOnce(func(o *run.Options) { o.FailOnBadRecord = true })
+		err := s.runOnce(func(o *run.Options) { o.FailOnBadRecord, o.NoSelfHealing = true, true })
 		if err == nil || !strings.Contains(err.Error(), reversed) {
 			t.Fatalf("the operator gets the error %v, want the cause", err)
 		}

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/internal/base/clock"
 	"github.com/sabot-stream/sabot/internal/control/savepoint"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
@@ -60,8 +61,10 @@ func TestMishapKeepsTheStateOfAClientView(t *testing.T) {
 			fix := mishap(s, pages)
 			s.write("clicks", `{"page": "home"}`)
 			c.try("set allow_state_loss = on;" + big) // this consent concerns another view
-			if err := s.runOnce(nil); err == nil || !strings.Contains(err.Error(), `client view "n" would lose state`) {
-				t.Fatalf("got %v", err)
+			// An edit is refused in any case.
+			err := s.runOnce(func(o *run.Options) { o.NoSelfHealing = name != "edited script" })
+			if err == nil || checkpoint.HasFailedResults(s.manifest()) {
+				t.Fatalf("got the error %v, want the job to stop with the view's state", err)
 			}
 			fix()
 			s.mustRunOnce()

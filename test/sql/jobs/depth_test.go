@@ -1,10 +1,6 @@
 package jobs_test
 
-import (
-	"os"
-	"path/filepath"
-	"testing"
-)
+import "testing"
 
 func TestATooDeepRecursionFailsOnlyItsView(t *testing.T) {
 	j := newTTLJob(t, `create materialized view total as select sum(v) from e;
@@ -17,10 +13,7 @@ func TestATooDeepRecursionFailsOnlyItsView(t *testing.T) {
 	j.wantRows("select name from sabot_views where view_state = 'failed'", "steps")
 
 	j.Edit("max_depth = 2", "max_depth = 10")
-	first := filepath.Join(j.Dir, "e", "002.csv")
-	j.Check(os.Rename(first, first+".hidden"))
-	j.Expect("run --until-idle", 2, "--allow-state-loss")
-	j.Check(os.Rename(first+".hidden", first))
-	j.Expect("run --until-idle", 0)
+	j.Expect("run --until-idle", 2, "--rebuild steps --allow-state-loss") // Its files may have expired.
+	j.Expect("run --until-idle --rebuild steps --allow-state-loss", 0)
 	j.wantRows("table j.steps", "12")
 }

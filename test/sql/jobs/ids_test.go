@@ -62,16 +62,20 @@ func TestARetryMayReadTheIDsAgain(t *testing.T) {
 	j.put(1, "b,1")
 	j.Expect("run --until-idle", 0, "may keep other rows of an id")
 	j.wantRows("table j.faulty", "1")
+
+	j.put(1, "c,0")
+	j.Expect("run --until-idle --on-bad-record fail", 2, "division by zero", "savepoint")
+	j.Expect("run --until-idle", 2, "--rebuild faulty --allow-state-loss")
 }
 
-// If the job continued without the view, its next build would choose among the rows of an id again.
-func TestAViewThatSharesIDsIsNotSetAside(t *testing.T) {
+// The next build of a view that has been set aside would choose among the rows of an id again.
+func TestAViewThatSharesIDsKeepsItsState(t *testing.T) {
 	tier.Integration(t)
 	j := newIDJob(t, "1h", `create materialized view total as select sum(v) from e;
 		create materialized view faulty as select 1 / v from e;`)
 	j.Edit("*.csv'", "*.csv', watch = '1s'")
 	j.put(0, "a,0", "b,1")
-	j.Expect("run --until-idle --on-bad-record fail", 2, "division by zero")
+	j.Expect("run --until-idle --on-bad-record fail --no-self-healing", 2, "division by zero")
 	if said := j.Expect("run --until-idle", 0); strings.Contains(said, "other rows of an id") {
 		t.Errorf("the views no longer share their ids:\n%s", said)
 	}

@@ -119,7 +119,7 @@ func TestAChangedViewThatFailsKeepsItsRows(t *testing.T) {
 	shop.mustHear("table shop.faulty", "n 6")
 }
 
-func TestAServingViewFailsAloneIfItCanBeBuiltAgain(t *testing.T) {
+func TestAServingViewFailsAlone(t *testing.T) {
 	const copied = "copied as select shop, cents, count(*) n from sales group by shop, cents"
 	const ofCopy = "faulty as select sum(shop::int) n from copied"
 	var rows []string
@@ -137,13 +137,23 @@ func TestAServingViewFailsAloneIfItCanBeBuiltAgain(t *testing.T) {
 	}
 	shop.mustHear("table shop.faulty", "n 10 WARNING view shop.faulty omits 1,000 rows")
 
-	// The files of a view might be deleted while it is set aside.
+	// The files of a view might be deleted while it is set aside, so a savepoint keeps its state.
 	shop = newTill(t)
 	shop.mustEdit("7,1", counted, faulty)
-	if err := shop.edit(run.Options{}, manyRows, counted, faulty); sabot.KindOf(err) != sabot.Invalid {
+	if err := shop.edit(run.Options{NoSelfHealing: true}, manyRows, counted, faulty); sabot.KindOf(err) != sabot.Invalid {
 		t.Fatalf("got the error %v, want the job to stop", err)
 	}
 	shop.mustHear("table shop.counted", "n 1 WARNING view shop.counted may be out of date")
+	shop.mustFail(run.Options{}, "faulty", counted, faulty)
+	shop.mustHear("table shop.counted", "n 1002")
+	if err := shop.edit(run.Options{MaxBad: 1}, "2,1", counted, faulty); sabot.KindOf(err) != sabot.Invalid {
+		t.Fatalf("got the error %v, want the view to wait for consent", err)
+	}
+	consent := run.Options{MaxBad: 1, Rebuild: []string{"faulty"}, AllowStateLoss: true}
+	if err := shop.edit(consent, "3,1", counted, faulty); err != nil {
+		t.Fatal(err)
+	}
+	shop.mustHear("table shop.faulty", "n 13 WARNING view shop.faulty omits 1,000 rows")
 }
 
 // hooks has the functions that the SQL function hooked(name, n) calls, by name.

@@ -26,9 +26,11 @@ type migrated struct {
 
 const createMigrated = "create table a (id int primary key, x int)"
 
-// stopsUntilResnapshot checks that a query keeps its rows until the job gets the flag that it asks for.
+// stopsUntilResnapshot checks that, without self-healing, a query keeps its rows until the job gets the
+// flag that it asks for.
 func (m *migrated) stopsUntilResnapshot(query, before, after string) {
 	m.T.Helper()
+	m.Opt.NoSelfHealing = true
 	err := m.tryRun()
 	advice := regexp.MustCompile(`--resnapshot ([\w.]+)`).FindStringSubmatch(fmt.Sprint(err))
 	if advice == nil || checkpoint.HasFailedResults(m.Manifest()) {

@@ -201,7 +201,7 @@ func TestViewLosesTable(t *testing.T) {
 	})
 }
 
-// The loss of the log concerns the whole mirror, so the job stops instead of failing its views.
+// The loss of the log concerns the whole mirror, so one copy of it heals the views too.
 func TestLostSlotFailsNoView(t *testing.T) {
 	tier.Integration(t)
 	t.Parallel()
@@ -210,13 +210,12 @@ func TestLostSlotFailsNoView(t *testing.T) {
 	r.more = "create materialized view v as select count(*) from shop.a;"
 	r.run()
 	r.from.DropSlots()
-	if err := r.tryRun(); err == nil || !strings.Contains(err.Error(), "--resnapshot") {
-		t.Errorf("got the error %v, want the advice to take a new snapshot", err)
+	r.from.Exec("delete from a where id = 1")
+	r.run()
+	r.expect("table meters.v", "2")
+	if losses := r.Manifest().GetLosses().GetCount(); losses != 1 {
+		t.Errorf("the job has counted %d losses, want 1", losses)
 	}
-	if failed := checkpoint.FailedResults(r.Manifest()); len(failed) > 0 {
-		t.Errorf("%s has failed: %s", failed[0].Name, failed[0].Failure.Error)
-	}
-	r.run("shop")
 }
 
 // The rows of a large table stay for as long as its new snapshot waits, or a sink could lack them.

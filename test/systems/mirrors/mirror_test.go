@@ -34,7 +34,7 @@ func TestMirror(t *testing.T) {
 		"keeps a clone from its tables":         testClonedMirror,
 		"keeps a claim against another mirror":  testClaimOfLaterMirror,
 		"never reads an excluded column":        testExcludedColumn,
-		"stops at a lost slot":                  testLostSlot,
+		"follows a lost slot":                   testLostSlot,
 		"stops for a query of a dropped column": testQueryOfDroppedColumn,
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -318,10 +318,12 @@ func testLostSlot(t *testing.T, r *mirrorRig) {
 	}
 	r.from.DropSlots()
 	r.from.Exec("delete from app.a where id < 3; update app.b set s = 'x'")
+	r.Opt.NoSelfHealing = true
 	if err := r.tryRun(); err == nil || !strings.Contains(err.Error(), "--resnapshot shop,") {
 		t.Fatalf("without its slot, the job returns %v", err)
 	}
-	r.run("shop")
+	r.Opt.NoSelfHealing = false
+	r.run()
 	r.expectEqual("app.a")
 	r.expectEqual("app.b")
 	r.expectCounts()
