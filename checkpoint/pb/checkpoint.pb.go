@@ -242,6 +242,7 @@ const (
 	Incident_SET_ASIDE     Incident_Kind = 6
 	Incident_NEW_COPY      Incident_Kind = 7 // the job has read a table or a mirror again, although nobody asked for that
 	Incident_FAILED_RESULT Incident_Kind = 8 // the job has continued without a view, a sink or a mirrored table
+	Incident_RESTART       Incident_Kind = 9 // a worker has gone back to the last checkpoint after an error
 )
 
 // Enum value maps for Incident_Kind.
@@ -256,6 +257,7 @@ var (
 		6: "SET_ASIDE",
 		7: "NEW_COPY",
 		8: "FAILED_RESULT",
+		9: "RESTART",
 	}
 	Incident_Kind_value = map[string]int32{
 		"FAILURE":       0,
@@ -267,6 +269,7 @@ var (
 		"SET_ASIDE":     6,
 		"NEW_COPY":      7,
 		"FAILED_RESULT": 8,
+		"RESTART":       9,
 	}
 )
 
@@ -9073,6 +9076,7 @@ type FromWorker struct {
 	//	*FromWorker_Part
 	//	*FromWorker_Notice
 	//	*FromWorker_Consumed
+	//	*FromWorker_Incident
 	Message       isFromWorker_Message `protobuf_oneof:"message"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -9187,6 +9191,15 @@ func (x *FromWorker) GetConsumed() *Consumed {
 	return nil
 }
 
+func (x *FromWorker) GetIncident() *Incident {
+	if x != nil {
+		if x, ok := x.Message.(*FromWorker_Incident); ok {
+			return x.Incident
+		}
+	}
+	return nil
+}
+
 type isFromWorker_Message interface {
 	isFromWorker_Message()
 }
@@ -9223,6 +9236,10 @@ type FromWorker_Consumed struct {
 	Consumed *Consumed `protobuf:"bytes,8,opt,name=consumed,proto3,oneof"`
 }
 
+type FromWorker_Incident struct {
+	Incident *Incident `protobuf:"bytes,9,opt,name=incident,proto3,oneof"` // for the next commit; the coordinator sets its times and its count
+}
+
 func (*FromWorker_Register) isFromWorker_Message() {}
 
 func (*FromWorker_Progress) isFromWorker_Message() {}
@@ -9238,6 +9255,8 @@ func (*FromWorker_Part) isFromWorker_Message() {}
 func (*FromWorker_Notice) isFromWorker_Message() {}
 
 func (*FromWorker_Consumed) isFromWorker_Message() {}
+
+func (*FromWorker_Incident) isFromWorker_Message() {}
 
 // Part is a piece of an encoded FromWorker that is too large for a single gRPC message. The parts
 // of a message are sent without any other message in between.
@@ -10716,7 +10735,7 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1a\n" +
 	"\bidentity\x18\x02 \x01(\tR\bidentity\x123\n" +
 	"\x06source\x18\x03 \x01(\v2\x1b.sabot.checkpoint.v1.SourceR\x06source\x125\n" +
-	"\aoutputs\x18\x04 \x03(\v2\x1b.sabot.checkpoint.v1.OutputR\aoutputs\"\xfa\x02\n" +
+	"\aoutputs\x18\x04 \x03(\v2\x1b.sabot.checkpoint.v1.OutputR\aoutputs\"\x87\x03\n" +
 	"\bIncident\x126\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\".sabot.checkpoint.v1.Incident.KindR\x04kind\x12\x18\n" +
 	"\asubject\x18\x02 \x01(\tR\asubject\x12\x12\n" +
@@ -10725,7 +10744,7 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\x05count\x18\x05 \x01(\x03R\x05count\x12\x19\n" +
 	"\bfirst_us\x18\x06 \x01(\x03R\afirstUs\x12\x17\n" +
 	"\alast_us\x18\a \x01(\x03R\x06lastUs\x12\x14\n" +
-	"\x05nonce\x18\b \x01(\tR\x05nonce\"\x8f\x01\n" +
+	"\x05nonce\x18\b \x01(\tR\x05nonce\"\x9c\x01\n" +
 	"\x04Kind\x12\v\n" +
 	"\aFAILURE\x10\x00\x12\n" +
 	"\n" +
@@ -10737,7 +10756,8 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\tLATE_ROWS\x10\x05\x12\r\n" +
 	"\tSET_ASIDE\x10\x06\x12\f\n" +
 	"\bNEW_COPY\x10\a\x12\x11\n" +
-	"\rFAILED_RESULT\x10\b\"G\n" +
+	"\rFAILED_RESULT\x10\b\x12\v\n" +
+	"\aRESTART\x10\t\"G\n" +
 	"\bFailures\x12;\n" +
 	"\tincidents\x18\x01 \x03(\v2\x1d.sabot.checkpoint.v1.IncidentR\tincidents\"\x96\x01\n" +
 	"\n" +
@@ -11335,7 +11355,7 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\x06reason\x18\x01 \x01(\tR\x06reason\x12\x1c\n" +
 	"\treconnect\x18\x02 \x01(\bR\treconnect\x12\x18\n" +
 	"\arefused\x18\x03 \x01(\bR\arefused\x12\x16\n" +
-	"\x06failed\x18\x04 \x01(\bR\x06failed\"\xd8\x03\n" +
+	"\x06failed\x18\x04 \x01(\bR\x06failed\"\x95\x04\n" +
 	"\n" +
 	"FromWorker\x12;\n" +
 	"\bregister\x18\x01 \x01(\v2\x1d.sabot.checkpoint.v1.RegisterH\x00R\bregister\x12;\n" +
@@ -11345,7 +11365,8 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\x05leave\x18\x05 \x01(\v2\x1a.sabot.checkpoint.v1.LeaveH\x00R\x05leave\x12/\n" +
 	"\x04part\x18\x06 \x01(\v2\x19.sabot.checkpoint.v1.PartH\x00R\x04part\x125\n" +
 	"\x06notice\x18\a \x01(\v2\x1b.sabot.checkpoint.v1.NoticeH\x00R\x06notice\x12;\n" +
-	"\bconsumed\x18\b \x01(\v2\x1d.sabot.checkpoint.v1.ConsumedH\x00R\bconsumedB\t\n" +
+	"\bconsumed\x18\b \x01(\v2\x1d.sabot.checkpoint.v1.ConsumedH\x00R\bconsumed\x12;\n" +
+	"\bincident\x18\t \x01(\v2\x1d.sabot.checkpoint.v1.IncidentH\x00R\bincidentB\t\n" +
 	"\amessage\".\n" +
 	"\x04Part\x12\x12\n" +
 	"\x04body\x18\x01 \x01(\fR\x04body\x12\x12\n" +
@@ -11778,24 +11799,25 @@ var file_checkpoint_pb_checkpoint_proto_depIdxs = []int32{
 	96,  // 145: sabot.checkpoint.v1.FromWorker.part:type_name -> sabot.checkpoint.v1.Part
 	88,  // 146: sabot.checkpoint.v1.FromWorker.notice:type_name -> sabot.checkpoint.v1.Notice
 	92,  // 147: sabot.checkpoint.v1.FromWorker.consumed:type_name -> sabot.checkpoint.v1.Consumed
-	114, // 148: sabot.checkpoint.v1.Register.listeners:type_name -> sabot.checkpoint.v1.Register.ListenersEntry
-	102, // 149: sabot.checkpoint.v1.Progress.load:type_name -> sabot.checkpoint.v1.Load
-	100, // 150: sabot.checkpoint.v1.Progress.backlogs:type_name -> sabot.checkpoint.v1.Backlog
-	5,   // 151: sabot.checkpoint.v1.Rejection.cause:type_name -> sabot.checkpoint.v1.Rejection.Cause
-	107, // 152: sabot.checkpoint.v1.Load.splits:type_name -> sabot.checkpoint.v1.SplitLoad
-	108, // 153: sabot.checkpoint.v1.Load.lanes:type_name -> sabot.checkpoint.v1.LaneLoad
-	106, // 154: sabot.checkpoint.v1.Load.outages:type_name -> sabot.checkpoint.v1.Outage
-	104, // 155: sabot.checkpoint.v1.Load.key_samples:type_name -> sabot.checkpoint.v1.KeySample
-	103, // 156: sabot.checkpoint.v1.Load.retained_logs:type_name -> sabot.checkpoint.v1.RetainedLog
-	105, // 157: sabot.checkpoint.v1.KeySample.keys:type_name -> sabot.checkpoint.v1.KeyShare
-	109, // 158: sabot.checkpoint.v1.LaneLoad.operators:type_name -> sabot.checkpoint.v1.OperatorLoad
-	101, // 159: sabot.checkpoint.v1.Failed.rejections:type_name -> sabot.checkpoint.v1.Rejection
-	52,  // 160: sabot.checkpoint.v1.HeldRows.IndexesEntry.value:type_name -> sabot.checkpoint.v1.Stage
-	161, // [161:161] is the sub-list for method output_type
-	161, // [161:161] is the sub-list for method input_type
-	161, // [161:161] is the sub-list for extension type_name
-	161, // [161:161] is the sub-list for extension extendee
-	0,   // [0:161] is the sub-list for field type_name
+	30,  // 148: sabot.checkpoint.v1.FromWorker.incident:type_name -> sabot.checkpoint.v1.Incident
+	114, // 149: sabot.checkpoint.v1.Register.listeners:type_name -> sabot.checkpoint.v1.Register.ListenersEntry
+	102, // 150: sabot.checkpoint.v1.Progress.load:type_name -> sabot.checkpoint.v1.Load
+	100, // 151: sabot.checkpoint.v1.Progress.backlogs:type_name -> sabot.checkpoint.v1.Backlog
+	5,   // 152: sabot.checkpoint.v1.Rejection.cause:type_name -> sabot.checkpoint.v1.Rejection.Cause
+	107, // 153: sabot.checkpoint.v1.Load.splits:type_name -> sabot.checkpoint.v1.SplitLoad
+	108, // 154: sabot.checkpoint.v1.Load.lanes:type_name -> sabot.checkpoint.v1.LaneLoad
+	106, // 155: sabot.checkpoint.v1.Load.outages:type_name -> sabot.checkpoint.v1.Outage
+	104, // 156: sabot.checkpoint.v1.Load.key_samples:type_name -> sabot.checkpoint.v1.KeySample
+	103, // 157: sabot.checkpoint.v1.Load.retained_logs:type_name -> sabot.checkpoint.v1.RetainedLog
+	105, // 158: sabot.checkpoint.v1.KeySample.keys:type_name -> sabot.checkpoint.v1.KeyShare
+	109, // 159: sabot.checkpoint.v1.LaneLoad.operators:type_name -> sabot.checkpoint.v1.OperatorLoad
+	101, // 160: sabot.checkpoint.v1.Failed.rejections:type_name -> sabot.checkpoint.v1.Rejection
+	52,  // 161: sabot.checkpoint.v1.HeldRows.IndexesEntry.value:type_name -> sabot.checkpoint.v1.Stage
+	162, // [162:162] is the sub-list for method output_type
+	162, // [162:162] is the sub-list for method input_type
+	162, // [162:162] is the sub-list for extension type_name
+	162, // [162:162] is the sub-list for extension extendee
+	0,   // [0:162] is the sub-list for field type_name
 }
 
 func init() { file_checkpoint_pb_checkpoint_proto_init() }
@@ -11827,6 +11849,7 @@ func file_checkpoint_pb_checkpoint_proto_init() {
 		(*FromWorker_Part)(nil),
 		(*FromWorker_Notice)(nil),
 		(*FromWorker_Consumed)(nil),
+		(*FromWorker_Incident)(nil),
 	}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
