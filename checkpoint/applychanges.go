@@ -53,7 +53,9 @@ func applyAll(manifest *pb.Manifest, all []*applier, held []string) {
 	for _, f := range all {
 		f.applySweep()
 	}
+	previous := manifest.Epoch
 	manifest.Epoch, manifest.Checkpointed = all[0].r.Snapshot, true
+	beginViewLogs(manifest, previous) // of the views whose builds this checkpoint has ended
 	settleFailures(manifest, unfinished, behind)
 	endLoss(manifest)
 	// Objects are renumbered last, when every reference is in place.

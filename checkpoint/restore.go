@@ -69,6 +69,7 @@ func Restored(current, copied *pb.Manifest, pin *pb.Pin) (*pb.Manifest, Repeated
 		rep.Open = append(rep.Open, &pb.OutputKey{Sink: o.Sink, Range: o.Range, Number: o.Number})
 		o.Number = manifest.Epoch
 	}
+	beginViewLogs(manifest, current.Epoch)
 	// Pins are in creation order, so the pins after this one are on the abandoned branch.
 	later := map[string]bool{}
 	at := slices.IndexFunc(current.Pins, func(p *pb.Pin) bool { return p.Id == pin.Id })

@@ -96,9 +96,9 @@ func LastChange(l *pb.ViewLog) (checkpoint uint64, committedUs int64) {
 	return l.Since, l.SinceUs
 }
 
-// commitViewLogs completes the logs of a manifest that has just got its commit time. Because every
-// commit passes here, the code that adds or replaces a view need not begin its log.
-func commitViewLogs(manifest *pb.Manifest) {
+// beginViewLogs gives a log to each view that serves and has none. Checkpoint numbers up to
+// previous may have stood for other rows, so no subscription resumes at them.
+func beginViewLogs(manifest *pb.Manifest, previous uint64) {
 	logged := make(map[string]bool, len(manifest.ViewLogs))
 	for _, l := range manifest.ViewLogs {
 		logged[l.Table] = true
@@ -108,12 +108,18 @@ func commitViewLogs(manifest *pb.Manifest) {
 			manifest.ViewLogs = append(manifest.ViewLogs, &pb.ViewLog{
 				Table:      t.Name,
 				Term:       manifest.Term,
-				Epoch:      manifest.Epoch,
+				Epoch:      previous,
 				Since:      WholeEpoch(manifest),
 				Incomplete: isHeld(manifest, t.Name),
 			})
 		}
 	}
+}
+
+// commitViewLogs completes the logs of a manifest that has just got its commit time. Because every
+// commit passes here, the code that adds or replaces a view need not begin its log.
+func commitViewLogs(manifest *pb.Manifest) {
+	beginViewLogs(manifest, manifest.Epoch)
 	redateFutureChanges(manifest)
 	// A time must select a prefix of the checkpoints, although this clock may be behind the last
 	// leader's.
@@ -171,6 +177,7 @@ func endReplacedLogs(manifest *pb.Manifest, kept map[string]bool) {
 
 // refuseEarlierCursors keeps subscriptions to the view of an operator from resuming at the
 // checkpoints so far. They present only a name and a number, which have stood for other rows.
+// The manifest gets an unused number, at which new subscriptions can resume.
 func refuseEarlierCursors(manifest *pb.Manifest, operator string) {
 	for _, t := range manifest.Tables {
 		if t.Operator != operator {
@@ -178,6 +185,7 @@ func refuseEarlierCursors(manifest *pb.Manifest, operator string) {
 		}
 		if l := ViewLogOf(manifest, t.Name); l != nil {
 			l.Epoch = manifest.Epoch
+			manifest.Epoch++
 		}
 	}
 }

@@ -78,6 +78,40 @@ func TestASubscriptionResumesOnlyInItsOwnView(t *testing.T) {
 	resumed.next("delete,5", "insert,6")
 }
 
+func TestASubscriptionResumesAfterItsFirstCommit(t *testing.T) {
+	const sum, count = " as select sum(cents) n from sales", "other as select count(*) from sales"
+	for name, change := range map[string]func(*till){
+		"a new view": func(shop *till) {
+			shop.mustEdit("a,5", count)
+			shop.mustEdit("", count, "v"+sum)
+		},
+		"a renamed view": func(shop *till) {
+			shop.mustEdit("a,5", count, "v_next"+sum)
+			shop.mustEdit("", count, "v"+sum)
+		},
+		"a restored view": func(shop *till) {
+			shop.mustEdit("a,5", count, "v"+sum)
+			offline := savepoint.Offline{Bucket: shop.bucket, Job: "shop", Clock: clock.Real()}
+			if err := offline.Create(shop.t.Context(), "id", "then"); err != nil {
+				shop.t.Fatal(err)
+			}
+			if _, _, err := offline.Restore(shop.t.Context(), "then"); err != nil {
+				shop.t.Fatal(err)
+			}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			shop := newTill(t)
+			change(shop)
+			first := subscribe(t, session.Open(session.Options{Bucket: shop.bucket}), "subscribe shop.v").next("insert,5")
+			shop.mustEdit("a,1", count, "v"+sum)
+			resumed := subscribe(t, session.Open(session.Options{Bucket: shop.bucket}), "subscribe shop.v after "+first)
+			<-resumed.commits // the header
+			resumed.next("delete,5", "insert,6")
+		})
+	}
+}
+
 func TestASavepointHasTheViewWithTheSameID(t *testing.T) {
 	shop := newTill(t)
 	shop.mustEdit("secret,5", "narrowed as table sales", "filtered as select shop from sales",
