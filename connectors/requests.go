@@ -25,6 +25,19 @@ type Env struct {
 	// Warn tells the user about input that a source leaves unread. It is set for Describe and Discover, unless
 	// nobody would see it. Unlike Notice, it is shown at every start, and while the job runs.
 	Warn func(string)
+	// OnNewCopy receives the calls of ReportNewCopy. A job sets it for its readers.
+	OnNewCopy func(table, cause string)
+}
+
+// ReportNewCopy logs that a reader has decided by itself to read a whole table again, and makes the
+// job record an incident with the cause. Any goroutine may call it.
+func (e Env) ReportNewCopy(table, cause string) {
+	if e.Log != nil {
+		e.Log.Warn("copying a table again", "table", table, "reason", cause)
+	}
+	if e.OnNewCopy != nil {
+		e.OnNewCopy(table, cause)
+	}
 }
 
 // Qualify returns a name for an object in another system that no other copy of the job has.

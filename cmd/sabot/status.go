@@ -116,8 +116,8 @@ func (c statusCmd) fetch(ctx context.Context) (*jobStatus, error) {
 	return &jobStatus{Job: s, manifest: job.manifest, state: job.state}, nil
 }
 
-// addFromBucket adds the pending requests, and the results of verifications. A cluster can be
-// reached without its bucket, and its status then lacks both.
+// addFromBucket adds the pending requests, the results of verifications, and past failures and
+// outages. A cluster can be reached without its bucket, and its status then lacks these.
 func (c statusCmd) addFromBucket(ctx context.Context, s *jobStatus) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
@@ -129,6 +129,11 @@ func (c statusCmd) addFromBucket(ctx context.Context, s *jobStatus) {
 	store := &checkpoint.Store{Bucket: bucket, Paths: checkpoint.NewPaths(s.Job.Job), Clock: clock.Real()}
 	if len(s.Mirrors) > 0 {
 		s.Mirrors = mirrors.WithVerifications(ctx, store, s.Run, s.Mirrors)
+	}
+	if !s.FromBucket {
+		if report, err := (health.Log{Store: *store}).Report(ctx, s.manifest); err == nil && report.Incidents != nil {
+			s.Incidents = report.Incidents
+		}
 	}
 	ofOwner, _ := request.Owner.Read(ctx, store) // the rest of the status is still useful
 	for _, r := range request.Owner.Pending(ofOwner, s.manifest) {

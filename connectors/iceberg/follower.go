@@ -31,6 +31,7 @@ type follower struct {
 	req     connectors.CapturedTable
 	maxRows int
 	pace    connectors.Pace
+	env     connectors.Env
 	log     *slog.Logger
 
 	table  *lake.Table // nil after a failure
@@ -69,6 +70,7 @@ func newFollower(req connectors.LogRequest, t connectors.CapturedTable, at logPo
 		req:     t,
 		maxRows: req.MaxRows,
 		pace:    req.Pace,
+		env:     req.Env,
 		log:     cmp.Or(req.Log, slog.New(slog.DiscardHandler)).With("source", t.Name),
 		at:      at,
 		events:  make(chan logEvent, queuedChunks),
@@ -189,8 +191,8 @@ func (f *follower) recoverFromMissingFile(ctx context.Context, missing error) er
 
 // readAgain replaces the job's rows. If a step has begun, the new read completes its transaction.
 func (f *follower) readAgain() {
-	f.log.Warn("a snapshot has expired before its changes were read, so the whole table is read again; keep " +
-		"snapshots longer to avoid that")
+	f.env.ReportNewCopy(cmp.Or(f.req.Declared, f.req.Name),
+		"a snapshot has expired before its changes were read; keep snapshots longer to avoid that")
 	f.at = logPosition{Table: f.at.Table, Phase: truncating}
 }
 

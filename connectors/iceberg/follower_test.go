@@ -223,7 +223,7 @@ func TestExpiryCausesANewRead(t *testing.T) {
 			change(e, r)
 			e.expire()
 			r.expectOps("map[insert:3 truncate:1]")
-			if !strings.Contains(r.log.String(), "read again") {
+			if !strings.Contains(r.log.String(), "copying a table again") {
 				t.Errorf("the log is %q, want a warning", &r.log)
 			}
 		})

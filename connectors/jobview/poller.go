@@ -264,7 +264,7 @@ func (p *poller) bridge(t *table, step *view.Step) (chunk connectors.Chunk, err 
 		// Describe has warned of a view without a history, and the user has asked for a new
 		// snapshot.
 		if step.Gap != view.Unlogged && t.at.Log != abandonedLog {
-			p.env.Log.Warn("reading a view again", "source", t.Name, "reason", reason)
+			p.env.ReportNewCopy(cmp.Or(t.Declared, t.Name), reason)
 		}
 		return truncation(t.Schema), nil
 	case t.SkipLost, t.at.SkipGap:

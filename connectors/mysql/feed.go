@@ -261,7 +261,7 @@ const maxRestarts = 10
 
 // copyAgain schedules a new copy of a table.
 func (f *feed) copyAgain(t *table, why string) {
-	f.logger.Warn("copying a table again", "table", t.name.String(), "reason", why)
+	f.req.ReportNewCopy(t.name.String(), why)
 	f.stopReads(t)
 	was := t.at
 	t.at = progress{Phase: waiting, Truncate: true, Resync: true, Single: was.Single, Restarts: was.Restarts}

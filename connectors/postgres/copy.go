@@ -149,8 +149,7 @@ func (f *feed) copyTables(ctx context.Context, db *pgx.Conn, tables []*capture, 
 		return f.restart(ctx)
 	case errors.Is(err, errBlocking):
 		if t.at.Truncate && t.at.Copied > 0 {
-			f.log.Warn("a copy has given way to a migration, and starts over because the table has no key",
-				"table", t.source.Table)
+			f.env.ReportNewCopy(t.source.Table, "its copy has given way to a migration, and cannot resume without a key")
 		}
 		return f.restart(ctx)
 	}

@@ -45,6 +45,7 @@ type feed struct {
 	db      database
 	slot    string
 	process string
+	env     connectors.Env
 	log     *slog.Logger
 	tables  []*capture
 
@@ -97,6 +98,7 @@ func newFeed(req connectors.LogRequest) *feed {
 	tables := req.Tables
 	f := &feed{
 		decoder: decoder{maxRows: cmp.Or(req.MaxRows, defaultRows), maxBytes: maxChunkBytes, pace: req.Pace},
+		env:     req.Env,
 		log:     cmp.Or(req.Log, slog.New(slog.DiscardHandler)),
 		out:     make(chan delivery, queueDepth),
 		wake:    func() {},
@@ -235,6 +237,7 @@ func (f *feed) rewind() error {
 		case !t.at.follows() || t.at.LSN == f.lsn:
 			// It continues with the others.
 		case t.maySkipChanges(): // it was set aside while they advanced, or read through another slot
+			f.env.ReportNewCopy(t.source.Table, "it was set aside, or read through another replication slot")
 			f.copyAgain(t)
 		default:
 			return t.incomplete("it was read through another replication slot before")

@@ -131,8 +131,9 @@ func (f *feed) skipGap(ctx context.Context, kind connectors.ChangeKind, why stri
 			continue
 		case !t.SkipLost && !t.at.Resync && !(requested && t.maySkipChanges()):
 			return t.logChanged(kind, why)
+		case t.source.mirrors() && t.at.Resync: // This table's snapshot has been requested already.
 		case t.source.mirrors():
-			f.log.Warn("taking a new snapshot", "table", t.source.Table, "reason", why)
+			f.env.ReportNewCopy(t.source.Table, why)
 		default:
 			f.log.Warn("changes are lost", "table", t.source.Table, "reason", why)
 			t.skipsGap = true
@@ -152,7 +153,7 @@ func (f *feed) resolveDoubt(ctx context.Context, why string) error {
 		case !t.maySkipChanges() && !t.SkipLost && !t.at.Resync:
 			return t.logChanged(connectors.Diverged, why)
 		case t.source.mirrors():
-			f.log.Warn("taking a new snapshot", "table", t.source.Table, "reason", why)
+			f.env.ReportNewCopy(t.source.Table, why)
 			t.at = recopy()
 		}
 	}

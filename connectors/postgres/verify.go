@@ -411,7 +411,7 @@ func (f *feed) scheduleCopy(t *capture, why string) error {
 	if !t.maySkipChanges() {
 		return t.incomplete("%s", why)
 	}
-	f.log.Warn("taking a new snapshot", "table", t.source.Table, "reason", why)
+	f.env.ReportNewCopy(t.source.Table, why)
 	f.copyAgain(t)
 	return nil
 }

@@ -116,6 +116,8 @@ func (c *clusterRig) send(id WorkerID, body any) {
 		m.Message = &pb.FromWorker_Notice{Notice: x}
 	case *pb.Consumed:
 		m.Message = &pb.FromWorker_Consumed{Consumed: x}
+	case *pb.Incident:
+		m.Message = &pb.FromWorker_Incident{Incident: x}
 	case *pb.Leave:
 		m.Message = &pb.FromWorker_Leave{Leave: x}
 	}

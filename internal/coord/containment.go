@@ -57,7 +57,7 @@ func (m *Machine) failSource(source string, err error, why string) {
 }
 
 func (m *Machine) setAside(rejections []*pb.Rejection, why string) {
-	m.log(true, "planning the job again, to follow a change or to set a result aside", "reason", why,
+	m.log(true, "planning the job again, to follow a change or to set a result aside", "reason", rejections[0].Error,
 		"operator", checkpoint.LabelOf(m.manifest, rejections[0].Operator))
 	m.replan = &Replan{Rejections: rejections}
 	m.finish(&End{Replan: m.replan}, why)

@@ -282,6 +282,8 @@ func (m *Machine) Step(from WorkerID, in *pb.FromWorker, now time.Time) {
 		m.consumed(w, in.Consumed)
 	case *pb.FromWorker_Leave:
 		m.release(w, now)
+	case *pb.FromWorker_Incident:
+		m.noteIncident(in.Incident.Kind, in.Incident.Subject, in.Incident.Text, now)
 	case *pb.FromWorker_Failed:
 		m.failed(w, in.Failed, now)
 	}

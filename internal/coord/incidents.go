@@ -1,6 +1,7 @@
 package coord
 
 import (
+	"slices"
 	"strings"
 	"time"
 
@@ -22,8 +23,13 @@ type incidents struct {
 }
 
 // noteIncident queues an incident. It does not cause a commit.
-func (m *Machine) noteIncident(kind pb.Incident_Kind, text string, now time.Time) {
-	m.incidents.pending = checkpoint.AddIncident(m.incidents.pending, checkpoint.NewIncident(kind, "", text, now))
+func (m *Machine) noteIncident(kind pb.Incident_Kind, subject, text string, now time.Time) {
+	x := checkpoint.NewIncident(kind, subject, text, now)
+	isSame := func(earlier *pb.Incident) bool { return checkpoint.Repeats(x, earlier) }
+	if kind == pb.Incident_NEW_COPY && slices.ContainsFunc(m.incidents.pending, isSame) {
+		return // Several sources may read the table, and each of them reports the copy.
+	}
+	m.incidents.pending = checkpoint.AddIncident(m.incidents.pending, x)
 }
 
 // recordIncidents updates the incidents of a manifest that is about to be committed.

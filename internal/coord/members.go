@@ -157,7 +157,7 @@ func (m *Machine) lose(w *member, kind pb.Incident_Kind, text string, now time.T
 	m.noteIsolation(now)
 	isCrash := false
 	if w.hasGroup && !w.leaving {
-		m.noteIncident(kind, text, now)
+		m.noteIncident(kind, "", text, now)
 		if !now.Before(m.excusedUntil) {
 			m.quarantine.crashed(w.name, now)
 			// Workers that die together count once: the others report nothing after the restart.

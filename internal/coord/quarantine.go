@@ -88,7 +88,7 @@ func (m *Machine) evict(w *member, reason string, now time.Time) bool {
 		return false
 	}
 	m.log(true, "removing a worker", "worker", w.name, "reason", reason)
-	m.noteIncident(pb.Incident_WORKER_FAILED, fmt.Sprintf("worker %s %s", w.name, reason), now)
+	m.noteIncident(pb.Incident_WORKER_FAILED, "", fmt.Sprintf("worker %s %s", w.name, reason), now)
 	m.quarantine[w.name] = failures{evicted: true, until: now.Add(maxQuarantine), reason: reason}
 	m.remove(w, now)
 	m.sendStop(w, &pb.Stop{Reason: "the worker " + reason, Reconnect: true})

@@ -147,7 +147,7 @@ func (t transport) GetRange(ctx context.Context, key string, off, n int64) ([]by
 func (t transport) Send(ctx context.Context, m *pb.FromWorker) error { return t.send(ctx, m) }
 
 // lanes returns the options of the lanes of a group that starts from manifest.
-func (r *resources) lanes(manifest *pb.Manifest) lane.Options {
+func (r *resources) lanes(ctx context.Context, manifest *pb.Manifest) lane.Options {
 	return lane.Options{
 		Graph: r.cfg.Graph,
 
@@ -168,11 +168,21 @@ func (r *resources) lanes(manifest *pb.Manifest) lane.Options {
 		Flows:     r.in,
 		Notify:    r.notify,
 		Guard:     r.cfg.Guard,
+		OnNewCopy: func(table, cause string) {
+			r.reportIncident(ctx, pb.Incident_NEW_COPY, table, cause)
+		},
 		Upload: func(ctx context.Context, n exchange.Snapshot, body objstore.Pieces) (string, error) {
 			key := r.storage.newPack(manifest.Term, uint64(n))
 			return key, r.storage.putPack(ctx, key, body)
 		},
 	}
+}
+
+// reportIncident passes an incident to the coordinator, which stores it with the next commit.
+func (r *resources) reportIncident(ctx context.Context, kind pb.Incident_Kind, subject, cause string) {
+	x := checkpoint.NewIncident(kind, subject, cause, r.cfg.Clock.Now())
+	// If the connection is lost, Recv returns the error.
+	_ = r.send(ctx, &pb.FromWorker{Message: &pb.FromWorker_Incident{Incident: x}})
 }
 
 // outage returns the longest-lasting bucket error and its duration in microseconds.

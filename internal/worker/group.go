@@ -53,7 +53,7 @@ func startGroup(ctx context.Context, res *resources, a *pb.Assignment) (*group, 
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	// This is the last step that can fail. No goroutine runs yet, so there is none to join.
-	lanes, err := lane.New(ctx, res.lanes(manifest), manifest, id)
+	lanes, err := lane.New(ctx, res.lanes(ctx, manifest), manifest, id)
 	if err != nil {
 		cancel()
 		return nil, err

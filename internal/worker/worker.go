@@ -438,6 +438,7 @@ func (w *Worker) failure(ctx context.Context, b *backoff, manifest *pb.Manifest,
 	wait := min(50*time.Millisecond<<min(b.n, 10), 10*time.Second)
 	w.cfg.Log.Warn("restarting from the last commit", "wait", wait, "error", err)
 	w.restarts.Add(1)
+	w.reportIncident(ctx, pb.Incident_RESTART, "", err.Error())
 	if err := w.cfg.Clock.Sleep(ctx, wait); err != nil {
 		return err
 	}

@@ -50,6 +50,35 @@ func TestStalledExcludesIdleTime(t *testing.T) {
 	}
 }
 
+func TestEachKindOfIncidentIsDescribed(t *testing.T) {
+	for number, name := range pb.Incident_Kind_name {
+		if d := describe(&pb.Incident{Kind: pb.Incident_Kind(number), Remedy: "fix it"}); d.Summary == "" || d.Remedy == "" {
+			t.Errorf("%s is shown as %+v", name, d)
+		}
+	}
+}
+
+func TestRepeatedCopiesRaiseTheAlarm(t *testing.T) {
+	now, manifest := time.Unix(1e9, 0), &pb.Manifest{}
+	var m Monitor
+	for i, step := range []struct {
+		after   time.Duration
+		table   string
+		isAlarm bool
+	}{
+		{0, "a", false}, {0, "b", false}, {time.Minute, "a", false}, {time.Minute, "a", false},
+		{time.Minute, "a", true}, {2 * time.Hour, "a", false},
+	} {
+		now = now.Add(step.after)
+		x := checkpoint.NewIncident(pb.Incident_NEW_COPY, step.table, "the slot is lost", now)
+		manifest.Incidents, manifest.CommittedUs = checkpoint.AddIncident(manifest.Incidents, x), now.UnixMicro()
+		m.observe(coord.Status{Manifest: manifest}, now)
+		if problems := Assess(manifest, now).Problems; m.Failing() != step.isAlarm || (problems != nil) != step.isAlarm {
+			t.Errorf("step %d: failing is %t, and the problems are %q", i, m.Failing(), problems)
+		}
+	}
+}
+
 func TestProblemsExpireAndIncidentsAreBounded(t *testing.T) {
 	now, manifest := time.Unix(1e9, 0), &pb.Manifest{}
 	manifest.Incidents = []*pb.Incident{checkpoint.NewIncident(pb.Incident_KILLED, "", "\xff", now)}

@@ -43,7 +43,8 @@ type Monitor struct {
 // healthy idle job.
 func (m *Monitor) Stalled() time.Duration { return time.Duration(m.stalled.Load()) }
 
-// Failing reports whether the job or one of its workers has failed within coord.RecoveryTime.
+// Failing reports whether, within coord.RecoveryTime, the job or one of its workers has failed, or
+// the job has begun yet another copy of the same table.
 func (m *Monitor) Failing() bool { return m.failing.Load() }
 
 // Run polls until ctx is canceled. The status has no manifest while the job is starting.
@@ -51,7 +52,8 @@ func (m *Monitor) Run(ctx context.Context, log Log, status func() coord.Status) 
 	clock := log.Store.Clock
 	m.began, m.outages = clock.Now(), map[string]*pb.Incident{}
 	m.mu.Lock()
-	m.pulser.schedule = m.Schedule
+	// Forget the progress of an earlier call, because the job may have been restored since.
+	m.pulser = pulser{schedule: m.Schedule}
 	if m.Invocation { // most of them need only the pulse at their end
 		m.pulser.due = m.began.Add(pulseInterval)
 	}
@@ -151,8 +153,8 @@ func (m *Monitor) observe(s coord.Status, now time.Time) {
 
 	failing := s.Manifest.GetFailingSinceUs() != 0 && now.Sub(m.began) < coord.RecoveryTime
 	for _, x := range s.Manifest.GetIncidents() {
-		failing = failing ||
-			(x.Kind == pb.Incident_WORKER_FAILED && now.Sub(time.UnixMicro(x.LastUs)) < coord.RecoveryTime)
+		isRecent := now.Sub(time.UnixMicro(x.LastUs)) < coord.RecoveryTime
+		failing = failing || (isRecent && (x.Kind == pb.Incident_WORKER_FAILED || isCopyLoop(x)))
 	}
 	m.failing.Store(failing)
 }

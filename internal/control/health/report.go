@@ -26,6 +26,8 @@ const (
 	maxDegraded = 24 * time.Hour
 	// crashLoop is the number of lost processes from which they count as a problem.
 	crashLoop = 3
+	// copyLoop is the number of unasked copies of one table from which they count as a problem.
+	copyLoop = 4
 )
 
 // Report is the health of a job, as the web page and the command line show it.
@@ -191,8 +193,11 @@ func degrades(x *pb.Incident, manifest *pb.Manifest) bool {
 	case pb.Incident_KILLED, pb.Incident_WORKER_FAILED:
 		return x.Count >= crashLoop
 	}
-	return false
+	return isCopyLoop(x)
 }
+
+// isCopyLoop reports whether a job keeps copying a table, which burdens its source.
+func isCopyLoop(x *pb.Incident) bool { return x.Kind == pb.Incident_NEW_COPY && x.Count >= copyLoop }
 
 const (
 	failingRemedy  = "The results omit such rows until they are corrected; the dead letters list them."
@@ -228,6 +233,15 @@ func describe(x *pb.Incident) Incident {
 		d.Remedy = "To include such rows, increase the delay of the table's WATERMARK, or the window's lateness."
 	case pb.Incident_SET_ASIDE:
 		d.Summary, d.Remedy = fmt.Sprintf("%q set aside an input file%s", x.Subject, times), setAsideRemedy
+	case pb.Incident_RESTART:
+		d.Summary = "The job went back to its last checkpoint after an error" + times
+		d.Remedy = "No input is lost. If this repeats, fix the cause in the error."
+	case pb.Incident_NEW_COPY:
+		d.Summary = fmt.Sprintf("The job began a new copy of %q%s", x.Subject, times)
+		d.Remedy = "Its results catch up once the copy is complete. If this repeats, fix the cause in the error."
+	case pb.Incident_FAILED_RESULT:
+		d.Summary = fmt.Sprintf("The job continued without %q%s", x.Subject, times)
+		d.Remedy = "The other results keep advancing. For as long as this one is set aside, the status says what to do."
 	}
 	return d
 }

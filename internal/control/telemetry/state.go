@@ -2,6 +2,7 @@ package telemetry
 
 import (
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -285,6 +286,7 @@ func (g scrape) manifest(manifest *pb.Manifest) {
 		float64(checkpoint.FilesSetAside(manifest)))
 	g.emit(gauge, "damaged_objects", "Objects of the job or its savepoints that are missing or truncated.",
 		float64(manifest.Damage.GetObjects()))
+	g.incidents(manifest)
 	g.emit(gauge, "epoch", "Number of the last committed checkpoint.", float64(manifest.Epoch))
 	g.emit(gauge, "term", "Term of the coordinator.", float64(manifest.Term))
 	g.emit(gauge, "commit_age_seconds", "Time since the last commit.",
@@ -295,5 +297,19 @@ func (g scrape) manifest(manifest *pb.Manifest) {
 	if watermark := checkpoint.StreamWatermark(manifest); watermark != base.NoTime && watermark != base.EndOfTime {
 		g.emit(gauge, "watermark_delay_seconds", "Delay of the committed watermark behind the clock.",
 			g.now.Sub(watermark.UTC()).Seconds())
+	}
+}
+
+// incidents emits the age of the last incident of each kind. A counter would fall whenever the
+// manifest drops an old incident.
+func (g scrape) incidents(manifest *pb.Manifest) {
+	lastUs := map[pb.Incident_Kind]int64{}
+	for _, x := range manifest.Incidents {
+		lastUs[x.Kind] = max(lastUs[x.Kind], x.LastUs)
+	}
+	for kind, us := range lastUs {
+		g.emitFor("kind", strings.ToLower(kind.String()), gauge, "incident_age_seconds",
+			"Time since the last incident of a kind, such as a new copy or a restart.",
+			g.now.Sub(time.UnixMicro(us)).Seconds())
 	}
 }

@@ -38,6 +38,7 @@ func TestNamesStay(t *testing.T) {
 		{Source: "s", Id: "b", LagRows: -1, LagBytes: -1, LagUs: -1}},
 		Lanes: []*pb.LaneLoad{{Stage: 0, Busy: 1},
 			{Stage: 1, Lo: 0, Hi: 10, Full: 0.5, HasWatermark: true, WatermarkUs: 1}, {Stage: 1, Lo: 10, Hi: 20}}}
+	manifest.Incidents = []*pb.Incident{{Kind: pb.Incident_NEW_COPY, Subject: "a"}, {Kind: pb.Incident_NEW_COPY}}
 	coordinator := &Coordinator{Workers: 2, Wanted: 3, Lag: map[string]Lag{"s": {1, 2, time.Second}}}
 	coordinator.Sinks = map[string]checkpoint.Backlog{"out": {}}
 	worker := &Worker{In: map[string]Flow{"s": {1, 2}}, Out: map[string]Flow{"out": {1, 2}}, Load: load}
@@ -76,6 +77,7 @@ func TestNamesStay(t *testing.T) {
 		`sabot_storage_operations_total{job_name="job",op="put_if",outcome="precondition"}`,
 		`sabot_storage_seconds_count{job_name="job",op="put_if"}`,
 		`sabot_storage_seconds_sum{job_name="job",op="put_if"}`,
+		`sabot_incident_age_seconds{job_name="job",kind="new_copy"}`,
 		`sabot_sink_delay_seconds{job_name="job",sink="out"}`,
 		`sabot_sink_backlog_rows{job_name="job",sink="out"}`,
 		`sabot_sink_congested{job_name="job",sink="out"}`,

@@ -44,6 +44,8 @@ type Options struct {
 	Flows     map[string]*Counter // by source
 	Notify    func()              // called when there is something new to commit
 	Guard     *memlimit.Guard     // stops the lanes when the process is out of memory; may be nil
+	// OnNewCopy is as in connectors.Env.
+	OnNewCopy func(table, cause string)
 	// tap returns an extra target for a node's output, which also replaces a sink. It may be nil.
 	tap func(*planner.Node) target
 

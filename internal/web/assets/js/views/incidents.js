@@ -1,4 +1,4 @@
-// Failures, outages and rejected input, including those from which the job has recovered.
+// Failures, restarts, new copies, outages and rejected input, including those from which the job has recovered.
 
 import { h } from "../dom.js";
 import { instant } from "../format.js";
@@ -14,7 +14,7 @@ export function draw({ job }) {
       "section",
       { class: "panel empty" },
       h("h1", null, "No incidents"),
-      h("p", null, "Failures, outages, dead letters, late rows and unreadable files are listed here."),
+      h("p", null, "Failures, restarts, new copies, outages, dead letters, late rows and unreadable files are listed here."),
     );
   }
   const period = (x) => [...new Set([x.first_at, x.last_at].map((t) => instant(t, job.now)))].join(" to ");
