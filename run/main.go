@@ -175,6 +175,7 @@ func (o mainOptions[P]) dispatch(ctx context.Context, line jobcmd.Line[P], stdou
 	opt := optionsOf(line.Engine, stdout, stderr, o.buckets)
 	opt.Query = o.query
 	opt.https = o.https
+	opt.onFailure = line.OnJobFailure
 	if line.LocalPage {
 		opt.HTTP = "127.0.0.1:0"
 		opt.issuesToken = true

@@ -33,6 +33,7 @@ func runStandalone(ctx context.Context, job *sabot.Job, o Options,
 		Coordination: o.coordination(job),
 		Execution:    o.execution(),
 		Progress:     progress,
+		OnFailure:    o.onFailure,
 	}.Run(ctx)
 	return resultOf(job, o.Bucket, outcome), err
 }

@@ -153,6 +153,8 @@ type Options struct {
 	autoMemory bool
 	https      *tls.Config // see HTTPS
 	onWait     func()      // as in node.Process
+	// onFailure is as in node.Standalone.
+	onFailure func(cause string)
 }
 
 // defaults fills in default values and reports all invalid options at once.

@@ -164,6 +164,11 @@ func (c stopCmd) Run(ctx context.Context, w io.Writer) error {
 		req.SavepointId, req.SavepointName = clock.Real().Random(8), savepointName(c.SavepointName)
 	}
 	reply, err := c.stop(ctx, req)
+	// A failed job can neither drain nor commit a savepoint.
+	if err != nil && !errors.Is(err, errNotStopped) && !c.Drain && req.SavepointId == "" && c.stopWaiting(ctx, req) {
+		fmt.Fprintln(w, "The job had failed. Its process no longer retries it, and exits.")
+		return nil
+	}
 	switch {
 	case err != nil:
 		return err
@@ -180,6 +185,9 @@ func (c stopCmd) Run(ctx context.Context, w io.Writer) error {
 	}
 	return nil
 }
+
+// errNotStopped begins the errors of a stop that has reached the leader.
+var errNotStopped = errors.New("stop the job")
 
 // stop sends the request to the leader only. If that fails, a standby may have taken over, and the
 // user must decide whether to stop it too.
@@ -203,9 +211,28 @@ func (c stopCmd) stop(ctx context.Context, req *controlpb.StopRequest) (reply *c
 		return nil
 	})
 	if err != nil {
-		return nil, fmt.Errorf("stop the job: %w", control.ConvertError(err))
+		return nil, fmt.Errorf("%w: %w", errNotStopped, control.ConvertError(err))
 	}
 	return reply, findErr
+}
+
+// stopWaiting stops a process on this machine that outlives the failure of its job, and reports
+// whether there was one.
+func (c stopCmd) stopWaiting(ctx context.Context, req *controlpb.StopRequest) bool {
+	if len(c.Cluster.Coordinator) > 0 || !control.MayHaveLocal() {
+		return false
+	}
+	bucket, job, err := c.open(ctx)
+	if err != nil {
+		return false
+	}
+	defer bucket.Close()
+	addr, ok := control.FindWaiting(c.Bucket, job)
+	stop := func(ctx context.Context, client *control.Client) error {
+		_, err := client.Stop(ctx, req)
+		return err
+	}
+	return ok && c.Cluster.callOne(ctx, addr, stop) == nil
 }
 
 type rescaleCmd struct {

@@ -70,7 +70,7 @@ func (j jobFile) execute(ctx context.Context, k *kong.Context, c jobcmd.Command)
 type runCmd struct {
 	jobFile
 	Own jobcmd.Run `embed:""`
-	SQL string     `name:"sql" env:"-" help:"Also serve Postgres clients at this address, for as long as the job runs. The server's certificate also protects the page." placeholder:"HOST:PORT"`
+	SQL string     `name:"sql" env:"-" help:"Also serve Postgres clients at this address, even while the job has failed. The server's certificate also protects the page." placeholder:"HOST:PORT"`
 
 	Security sqlcmd.Security `embed:""`
 }
@@ -111,6 +111,7 @@ func (c runCmd) runWithServer(ctx context.Context, k *kong.Context) error {
 		return err
 	}
 	line.LocalPage = !server.HasUsers() && c.Engine.HTTP == ""
+	line.OnJobFailure = server.SetJobFailure
 	buildAndServe := func(f jobs.Flags) *sabot.Job {
 		job := f.Build()
 		if name := cmp.Or(c.Engine.As, job.Name()); name != "" { // a job without a name is about to be refused

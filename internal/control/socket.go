@@ -94,10 +94,13 @@ func (s *Server) Link(bucket string, manifest *pb.Manifest) error {
 // FindLocal returns the address for Dial of the process that has committed a manifest. It reports
 // false unless that process listens on this machine, as the same user.
 func FindLocal(bucket string, manifest *pb.Manifest) (addr string, ok bool) {
+	return findSocket(fmt.Sprint(socketPrefix(bucket, manifest), manifest.Term))
+}
+
+func findSocket(path string) (addr string, ok bool) {
 	if checkSocketFolder() != nil {
 		return "", false
 	}
-	path := fmt.Sprint(socketPrefix(bucket, manifest), manifest.Term)
 	conn, err := net.DialTimeout("unix", path, dialTimeout)
 	if err != nil {
 		return "", false

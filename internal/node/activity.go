@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,6 +9,7 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/base/clock"
 	"github.com/sabot-stream/sabot/internal/control"
 	"github.com/sabot-stream/sabot/internal/control/fresh"
@@ -26,6 +28,7 @@ import (
 type activity struct {
 	clock   clock.Clock
 	advisor *autoscale.Advisor // only in a coordinator with --http or --cloudwatch
+	serves  bool               // the process has clients, and outlives the failures of its job
 	watch   metered.Watch      // records bucket failures
 	monitor health.Monitor
 	syncs   fresh.Server
@@ -35,9 +38,19 @@ type activity struct {
 	// tools is a worker's client for the coordinator's admin API; nil while disconnected.
 	tools atomic.Pointer[control.Remote]
 
-	started     atomic.Bool // the process has joined the job, or is a standby, or waits for input
+	// failure is set from a failure that the process has outlived until the job has caught up again.
+	failure atomic.Pointer[failure]
+
+	started     atomic.Bool // the process has joined the job, is a standby, waits for input, or serves
 	awaitsInput atomic.Bool // the process leads, but the job has no input yet
 }
+
+// failure describes a job that has failed.
+type failure struct {
+	manifest *pb.Manifest // the last one; nil if it is unreadable
+}
+
+func (a *activity) hasFailed() bool { return a.failure.Load() != nil }
 
 // status returns the coordinator's status or, if it is not running, only the state of the bucket.
 func (a *activity) status() (s coord.Status) {
@@ -74,6 +87,12 @@ func (a *activity) state() telemetry.State {
 		}
 	} else if a.awaitsInput.Load() { // the job has a healthy leader
 		s.Coordinator = &telemetry.Coordinator{}
+	}
+	if f := a.failure.Load(); f != nil {
+		s.Manifest = cmp.Or(s.Manifest, f.manifest)
+		s.Mirrors = mirrors.Planned(s.Manifest)
+		s.Coordinator = cmp.Or(s.Coordinator, &telemetry.Coordinator{})
+		s.Coordinator.Failed = true
 	}
 	if w := a.worker.Load(); w != nil {
 		st, _ := w.Stats() // zero before the first assignment
@@ -132,8 +151,12 @@ func (a *activity) coordinatorState(st coord.Status) *telemetry.Coordinator {
 // outageThreshold is how long the bucket must fail before the readiness check fails.
 const outageThreshold = 5 * time.Second
 
-// ready implements /readyz. It returns nil if this process is actively working on the job.
+// ready implements /readyz. It returns nil if this process is actively working on the job, or
+// has clients: a load balancer must keep sending them, so that they get the last rows or the cause.
 func (a *activity) ready() error {
+	if a.serves && a.started.Load() {
+		return nil
+	}
 	cause, lasts := a.watch.Outage(a.clock.Now())
 	d := a.driver.Load()
 	if d != nil {

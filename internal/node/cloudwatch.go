@@ -29,7 +29,7 @@ func (l *leader) reportMetrics(ctx context.Context, d *coord.Driver) {
 		report := cloudwatch.Health{Failed: h.activity.monitor.Failing(), Stalled: h.activity.monitor.Stalled()}
 		if manifest := d.Manifest(); manifest != nil {
 			report.DeadLetters, report.LateRows = l.takeUnreported(countsOf(manifest))
-			report.Failed = report.Failed || checkpoint.IsDegraded(manifest)
+			report.Failed = report.Failed || checkpoint.IsDegraded(manifest) || h.activity.hasFailed()
 			report.FilesSetAside = checkpoint.FilesSetAside(manifest)
 			report.FailingRows = checkpoint.FailingRows(manifest)
 			report.DamagedObjects = manifest.Damage.GetObjects()

@@ -16,6 +16,7 @@
 //	starter    obtains the first manifest from package startup, and waits through outages
 //	leader     runs terms: a start, and then the coordinator's driver until it ends
 //	recorder   stores the job's failures and outages in the bucket
+//	supervisor keeps a process with clients alive after a failure, and starts the job again
 //	executor   creates workers, and reads their state through the disk cache
 //
 // The settings must be valid and complete, because package run validates the options and supplies

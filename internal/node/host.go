@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"time"
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/internal/startup"
@@ -54,6 +55,23 @@ func (p Process) open(ctx context.Context, a *activity) (*host, error) {
 func (h *host) close() {
 	h.observer.close()
 	h.closeBucket(h.store.Bucket)
+}
+
+// hasLocalSockets reports whether commands and readers on this machine should reach the process.
+func (h *host) hasLocalSockets() bool { return h.Dedicated && !h.store.Bucket.Limits().Private }
+
+// sleep waits in a process that does not lead. It fails if the process must end.
+func (h *host) sleep(ctx context.Context, d time.Duration) error {
+	timer := h.Clock.NewTimer(d)
+	defer timer.Stop()
+	select {
+	case <-timer.C:
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	case <-h.Abort:
+		return ErrAborted
+	}
 }
 
 // closeBucket closes the bucket unless it belongs to the caller.

@@ -83,6 +83,7 @@ const (
 // patience says how long a role waits for a bucket, source or sink. The zero value waits forever.
 type patience struct {
 	limitFirstResponse bool // firstResponseTimeout applies to those that have never responded
+	awaitsBucket       bool // except to the bucket, because the process has clients
 	limitOutage        bool // MaxOutage applies
 }
 
@@ -101,7 +102,7 @@ func (r *retrier) retry(ctx context.Context, f func() error) error {
 	began, wait, notified := r.process.Clock.Now(), minBackoff, false
 	for {
 		err := f()
-		missing, answered := "Bucket "+r.process.Bucket, r.reached
+		missing, answered := "Bucket "+r.process.Bucket, r.reached || r.awaitsBucket
 		if u := (*startup.ConnectorError)(nil); errors.As(err, &u) {
 			missing, answered = "A source or sink", !u.First
 		}

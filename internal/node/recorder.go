@@ -129,6 +129,9 @@ func (r *recorder) failureOf(ctx context.Context, err error) *pb.Incident {
 	if takesNoActions && base.KindOf(err) == base.Invalid {
 		failure.Remedy += " If the error asks for --resnapshot or --fresh, request that with sabot repair."
 	}
+	if r.host.activity.serves {
+		failure.Remedy += " If the process is still serving clients, it retries by itself, and accepts sabot repair."
+	}
 	return failure
 }
 

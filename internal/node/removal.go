@@ -90,15 +90,8 @@ func (h *host) afterRemoval(ctx context.Context, err error, idles bool) error {
 	h.activity.started.Store(true)
 	h.Notice("This process is idle, because " + err.Error() + ".")
 	for {
-		timer := h.Clock.NewTimer(removalPoll)
-		select {
-		case <-timer.C:
-		case <-ctx.Done():
-			timer.Stop()
-			return context.Cause(ctx)
-		case <-h.Abort:
-			timer.Stop()
-			return ErrAborted
+		if err := h.sleep(ctx, removalPoll); err != nil {
+			return err
 		}
 		if h.isReadmitted(ctx) {
 			return base.WithKind(base.Retry, errors.New("a new job is allowed now, and needs a new process"))

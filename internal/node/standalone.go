@@ -18,28 +18,44 @@ type Standalone struct {
 	Execution
 	// Progress runs during each term, until ctx is canceled. It may be nil.
 	Progress func(ctx context.Context, stats func() (worker.Stats, bool))
+	// OnFailure, if set, makes the process outlive the failures of its job; see supervisor. It
+	// receives the cause of each failure, and "" when the job has recovered.
+	OnFailure func(cause string)
 }
 
 // Run runs the job until it finishes, fails or is stopped. If ctx is canceled, Run takes a final
 // checkpoint and returns context.Cause(ctx).
 func (s Standalone) Run(ctx context.Context) (_ Outcome, err error) {
-	h, err := s.open(ctx, &activity{clock: s.Clock})
+	isShort := s.Flags.UntilIdle || s.Flags.Drain
+	h, err := s.open(ctx, &activity{clock: s.Clock, serves: s.OnFailure != nil && !isShort})
 	if err != nil {
 		recordUnopened(ctx, s.Process, s.Flags, err)
 		return Outcome{}, err
 	}
 	defer h.close()
 	defer func() { err = h.afterRemoval(ctx, err, s.Wait && !s.Flags.UntilIdle) }()
-	starter := newStarter(h, s.Coordination, patience{limitFirstResponse: true, limitOutage: s.Flags.UntilIdle})
-	starter.metrics = s.Metrics
-	defer starter.close()
 	executor := newExecutor(h, s.Execution)
 	defer executor.close()
 	ctx = executor.fetch.WithReadAhead(ctx)
+	if h.activity.serves {
+		return (&supervisor{settings: s, host: h, executor: executor}).run(ctx)
+	}
+	return s.lead(ctx, executor, nil)
+}
+
+// lead acquires the leadership, runs the job until it ends, and records how it has ended. sup is
+// nil unless the process outlives a failure.
+func (s Standalone) lead(ctx context.Context, executor *executor, sup *supervisor) (_ Outcome, err error) {
+	h := executor.host
+	starter := newStarter(h, s.Coordination,
+		patience{limitFirstResponse: true, awaitsBucket: sup != nil, limitOutage: s.Flags.UntilIdle})
+	starter.metrics = s.Metrics
+	starter.next.IsAutomatic = sup != nil && sup.isRetrying
+	defer starter.close()
 
 	// The socket outlives the leadership, so that the job can be started as soon as a stop returns.
 	var local *socket
-	if s.Dedicated && !h.store.Bucket.Limits().Private {
+	if h.hasLocalSockets() {
 		local = &socket{}
 	}
 	defer func() { local.close(err) }()
@@ -57,6 +73,11 @@ func (s Standalone) Run(ctx context.Context) (_ Outcome, err error) {
 			eraseLease(ctx, h)
 		}
 	}()
+	if sup != nil {
+		if err := starter.retrier.retry(ctx, func() error { return sup.admit(ctx) }); err != nil {
+			return Outcome{}, err
+		}
+	}
 
 	grace := func() time.Duration { return drainTimeout }
 	pair := localPair{
@@ -65,6 +86,9 @@ func (s Standalone) Run(ctx context.Context) (_ Outcome, err error) {
 		worker:   worker.Config{RestartFor: restartLimit(s.Flags.UntilIdle), Warm: !s.Flags.UntilIdle},
 		progress: s.Progress,
 		socket:   local,
+	}
+	if sup != nil && sup.isRetrying {
+		pair.onCaughtUp = sup.noteRecovery
 	}
 	recorder := recorder{host: h, starter: starter, flags: s.Flags}
 	run := func() (Outcome, error) { return pair.runToEnd(ctx) }
@@ -79,6 +103,9 @@ type localPair struct {
 	worker   worker.Config                                                // the settings that depend on the role
 	progress func(ctx context.Context, stats func() (worker.Stats, bool)) // may be nil
 	socket   *socket                                                      // may be nil
+
+	// onCaughtUp is called in each term that has committed all earlier input. It may be nil.
+	onCaughtUp func()
 }
 
 // runToEnd runs terms until the job finishes, fails or is stopped.
@@ -129,7 +156,17 @@ func (p localPair) runTerm(ctx context.Context, start startup.Start) (Outcome, e
 		p.leader.host.announceSyncs(ctx, t.driver)
 		return nil
 	}
-	outcome, err := p.leader.run(ctx, t, attach, work, showProgress, announce, p.socket.open(p.leader.host, t))
+	watchRecovery := func(ctx context.Context) error {
+		if p.onCaughtUp == nil || !p.leader.host.activity.hasFailed() {
+			return nil
+		}
+		if _, err := awaitSync(ctx, t.driver, coord.SyncRequest{}); err == nil {
+			p.onCaughtUp()
+		}
+		return nil
+	}
+	outcome, err := p.leader.run(ctx, t, attach, work, showProgress, announce, watchRecovery,
+		p.socket.open(p.leader.host, t))
 	outcome.StopRequested = p.socket.stopRequested()
 	return outcome, err
 }

@@ -17,7 +17,7 @@ import (
 // advertise is as in Endpoint. The caller must call stop.
 func (h *host) listenForSyncs(advertise []string) (addrs []string, stop func()) {
 	stop = func() {}
-	if h.Dedicated && !h.store.Bucket.Limits().Private {
+	if h.hasLocalSockets() {
 		if socket, stopSocket, err := h.activity.syncs.ListenLocal(); err != nil {
 			h.Log.Info("readers on this machine cannot reach this process without --http", "error", err)
 		} else {
@@ -57,13 +57,9 @@ func (h *host) announceSyncs(ctx context.Context, driver *coord.Driver) {
 		if before == nil || !servesBesideBuild(before) {
 			continue
 		}
-		var reply coord.SyncReply
-		for !reply.Done {
-			var err error
-			request := coord.SyncRequest{Wait: time.Minute, Edit: true, Ticket: reply.Ticket}
-			if reply, err = driver.Sync(ctx, request); err != nil {
-				return
-			}
+		reply, err := awaitSync(ctx, driver, coord.SyncRequest{Edit: true})
+		if err != nil {
+			return
 		}
 		pause = max(syncPause, h.Clock.Now().Sub(began)) // The build gets at least half of the time.
 		if len(reply.Skipped) > 0 {
@@ -73,6 +69,16 @@ func (h *host) announceSyncs(ctx context.Context, driver *coord.Driver) {
 			h.Log.Info("could not announce a sync", "error", err)
 		}
 	}
+}
+
+// awaitSync repeats a request until the driver has committed all earlier input.
+func awaitSync(ctx context.Context, driver *coord.Driver, request coord.SyncRequest) (reply coord.SyncReply, err error) {
+	request.Wait = time.Minute
+	for err == nil && !reply.Done {
+		request.Ticket = reply.Ticket
+		reply, err = driver.Sync(ctx, request)
+	}
+	return reply, err
 }
 
 // servesBesideBuild reports whether a view serves while another result waits for a build or a copy.

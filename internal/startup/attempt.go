@@ -24,6 +24,9 @@ type Attempt struct {
 	// StandbyOf is the fingerprint of the committed graph when the process became a standby. It is
 	// empty if the process has not been one.
 	StandbyOf string
+	// IsAutomatic is set if a process starts its failed job again. Unlike a restart by the user, that
+	// is no sign that the causes of failed results are gone, so they are not built again.
+	IsAutomatic bool
 	// Failed lists the errors with which results have ended the previous term.
 	Failed []*pb.Rejection
 
@@ -85,7 +88,9 @@ func begin(ctx context.Context, env *Env, flags Flags, a Attempt, head checkpoin
 	if !a.isLaterTerm {
 		a.isNewScript = len(request.Owner.Pending(a.ofOwner, head.Manifest)) > 0 && bringsNewScript(env, head.Manifest)
 		a, survived = countAttempt(ctx, env, a, head.Manifest)
-		a.retry = dueForRetry(Intent{Flags: flags, StandbyOf: a.StandbyOf}, head.Manifest, env.Clock.Now())
+		if !a.IsAutomatic {
+			a.retry = dueForRetry(Intent{Flags: flags, StandbyOf: a.StandbyOf}, head.Manifest, env.Clock.Now())
+		}
 	} else if a.Failed == nil {
 		a.due = dueInTerm(flags, head.Manifest, env.Clock.Now())
 		a.retry = namesToRetry(a.due)

@@ -217,7 +217,7 @@ spec:
             - name: SABOT_HTTP_TOKEN
               valueFrom: {secretKeyRef: {name: metrics, key: token}}
           ports: [{name: postgres, containerPort: 5432}, {name: http, containerPort: 8080}, {name: source-8081, containerPort: 8081}]
-          # Unlike /readyz, this stays up during an outage of the bucket, so that clients get the cause.
+          # This stays up while the job fails or the bucket is down, so that clients get the last rows or the cause.
           readinessProbe: {httpGet: {path: /startupz, port: http}, periodSeconds: 5, timeoutSeconds: 5}
           terminationMessagePolicy: FallbackToLogsOnError
           resources:

@@ -23,6 +23,9 @@ type Line[P any] struct {
 	// LocalPage is set if everyone on this machine can read and edit the job anyway. The process then
 	// serves its page on a free loopback port, and prints a control token.
 	LocalPage bool
+	// OnJobFailure is set if the process has clients, and must outlive the failures of its job. It
+	// receives the cause of each failure, and "" when the job has recovered.
+	OnJobFailure func(cause string)
 }
 
 // Program is the kong grammar of a job's binary.

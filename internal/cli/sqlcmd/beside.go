@@ -37,6 +37,7 @@ type Beside struct {
 	listener  net.Listener
 	sessions  session.Options
 	server    server.Options
+	db        *session.DB // nil until Serve is called
 	stop      func() error
 	closeDisk func()
 }
@@ -115,6 +116,7 @@ func (b *Beside) Serve(ctx context.Context, job string) {
 		b.sessions.Job = job
 	}
 	db := session.Open(b.sessions)
+	b.db = db
 	ctx, cancel := context.WithCancel(ctx)
 	ended := make(chan error, 1)
 	go func() { ended <- server.Serve(ctx, b.listener, db, b.server) }()
@@ -123,6 +125,9 @@ func (b *Beside) Serve(ctx context.Context, job string) {
 		return errors.Join(<-ended, db.Close())
 	}
 }
+
+// SetJobFailure is as in session.DB. It must follow Serve.
+func (b *Beside) SetJobFailure(cause string) { b.db.SetJobFailure(cause) }
 
 // Close disconnects the clients, and waits for their statements to end.
 func (b *Beside) Close() error {

@@ -46,7 +46,9 @@ type Client struct {
 	cache  *view.Cache
 	clock  clock.Clock
 	http   *http.Client
-	hosted string // see Host
+
+	hosted          string      // see Host
+	hasHostedFailed func() bool // likewise
 
 	life    context.Context //nolint:containedctx // calls outlive the requests that have caused them
 	end     context.CancelFunc
@@ -66,9 +68,13 @@ func NewClient(bucket objstore.Bucket, cache *view.Cache) *Client {
 	return c
 }
 
-// Host declares that this process runs a job, and exits if the job stops. Syncs then wait for the
-// job's start, instead of reporting how its previous process has ended. Host must precede Sync.
-func (c *Client) Host(job string) { c.hosted = job }
+// Host declares that this process runs a job. Syncs then wait for the job's start, instead of
+// reporting how its previous process has ended, unless hasFailed reports that the job has failed in
+// this process too. Host must precede Sync.
+func (c *Client) Host(job string, hasFailed func() bool) {
+	c.hosted = job
+	c.hasHostedFailed = hasFailed
+}
 
 // Close ends all calls.
 func (c *Client) Close() {

@@ -331,7 +331,7 @@ func TestSyncWaitsForTheStartOfAHostedJob(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			r := newRig(t)
 			leave(r)
-			r.client.Host("shop")
+			r.client.Host("shop", func() bool { return false })
 			wait := r.begin(t.Context(), Options{})
 			tier.Wait(t, "the client to outwait a failover", func() bool {
 				return time.Duration(r.clock.skipped.Load()) > failoverPatience

@@ -68,7 +68,8 @@ func (j *job) call(r request) (Reply, error) {
 	}
 	at := *c.location
 	reply, err := j.callAt(at, r)
-	if errors.Is(err, ErrUnreachable) && j.name == j.client.hosted && serverInProcess(at) == nil {
+	isExpected := j.name == j.client.hosted && !j.client.hasHostedFailed()
+	if errors.Is(err, ErrUnreachable) && isExpected && serverInProcess(at) == nil {
 		return j.search(fmt.Sprintf("this process has yet to start it (%v)", err)), nil
 	}
 	if err != nil {

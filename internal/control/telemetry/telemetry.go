@@ -17,7 +17,8 @@
 //
 // A supervisor that restarts unhealthy processes, such as ECS, must check /startupz. With /readyz,
 // it would kill standbys, and all processes during an outage of the bucket. With /livez, workers
-// would roll forward while their coordinators roll back.
+// would roll forward while their coordinators roll back. A process that serves SQL passes all three
+// checks while its job has failed, because a restart would only disconnect its clients.
 package telemetry
 
 import (

@@ -101,6 +101,17 @@ func (all *Watches) Join(cache *view.Cache, job string, commit *view.View) (_ *W
 	}
 }
 
+// WakeAll ends the current calls of Wait for a job.
+func (all *Watches) WakeAll(job string) {
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	if w := all.of[job]; w != nil {
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		w.wakeAll()
+	}
+}
+
 // Err returns the error that has ended the watch, as when the job has been removed, or nil.
 func (w *Watch) Err() error {
 	w.mu.Lock()
@@ -237,6 +248,11 @@ func (w *Watch) report(err error) {
 		return
 	}
 	w.outage = err
+	w.wakeAll()
+}
+
+// wakeAll requires the lock.
+func (w *Watch) wakeAll() {
 	for _, g := range w.groups {
 		w.wakeGroup(g)
 	}

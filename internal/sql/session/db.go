@@ -82,6 +82,8 @@ type DB struct {
 	cache      *view.Cache   // of the jobs in the bucket; nil without a bucket
 	syncs      *fresh.Client // likewise
 
+	jobFailure atomic.Pointer[string] // see SetJobFailure; nil until the first failure
+
 	// mu has an element while the lock is held: throughout a statement that writes, but only while
 	// a query takes its snapshots.
 	mu        chan struct{}
@@ -120,7 +122,7 @@ func Open(opt Options) *DB {
 		db.cache = view.NewTieredCache(opt.Bucket, cacheBytes, opt.Disk)
 		db.syncs = fresh.NewClient(opt.Bucket, db.cache)
 		if opt.RunsDefaultJob {
-			db.syncs.Host(opt.DefaultJob)
+			db.syncs.Host(opt.DefaultJob, func() bool { return db.jobFailure.Load() != nil })
 		}
 	}
 	return db

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/view"
 )
 
@@ -19,6 +20,29 @@ func (x *execution) warnOfClock(job string, v *view.Materialized) {
 	if warning := v.ClockWarning(); warning != "" {
 		x.warn(fmt.Sprintf("view %s.%s may be wrong. %s", job, v.Name, warning))
 	}
+}
+
+// SetJobFailure records why the job that this process runs has failed, or with "" that it has
+// recovered. The bucket is not enough, because it shows a running job during each retry.
+func (db *DB) SetJobFailure(cause string) {
+	db.jobFailure.Store(&cause)
+	db.watches.WakeAll(db.opt.DefaultJob)
+}
+
+// hostedFailure returns the cause from SetJobFailure as readers may see it, or "" if there is none
+// for the job of a commit.
+func (db *DB) hostedFailure(commit *view.View) string {
+	cause := db.jobFailure.Load()
+	if cause == nil || commit == nil || commit.Manifest().Job != db.opt.DefaultJob {
+		return ""
+	}
+	return checkpoint.CauseForReaders(commit.Manifest(), *cause)
+}
+
+// summarizeFailure returns the first line of a job's failure, as the client may see it.
+func (x *execution) summarizeFailure(job, cause string) string {
+	summary, _, _ := strings.Cut(x.visibleCause(job, cause), "\n")
+	return strings.TrimSuffix(summary, ":")
 }
 
 // failureCheck finds out whether a job has failed, while the statement reads its views.
@@ -48,6 +72,10 @@ func (x *execution) checkForFailure(ctx context.Context, job, name string) {
 	c := &failureCheck{job: job, views: []string{name}, done: make(chan struct{})}
 	x.failureChecks = append(x.failureChecks, c)
 	commit := x.jobs.View(job)
+	if c.cause = x.db.hostedFailure(commit); c.cause != "" {
+		close(c.done)
+		return
+	}
 	if cause, ok := x.db.cache.KnownFailure(commit); ok {
 		c.cause = cause
 		close(c.done)
@@ -68,10 +96,9 @@ func (x *execution) warnOfFailures() {
 		case c.err != nil: // the rows may be readable all the same
 			x.warn(x.withhold(fmt.Sprintf("cannot tell whether job %s has failed", c.job), c.err))
 		case c.cause != "":
-			summary, _, _ := strings.Cut(x.visibleCause(c.job, c.cause), "\n")
 			for _, name := range c.views {
 				x.warn(fmt.Sprintf("view %s.%s may be out of date, because its job has failed: %s", c.job, name,
-					strings.TrimSuffix(summary, ":")))
+					x.summarizeFailure(c.job, c.cause)))
 			}
 		}
 	}

@@ -67,6 +67,8 @@ type subscription struct {
 	isDirty  bool  // the flow has taken a step since then
 	hasBegun bool  // out has the columns
 	outage   error // the last one of which the client has been warned
+	// knowsFailure is set if the client has been warned that the job of this process has failed.
+	knowsFailure bool
 }
 
 // subscribe sends the rows of a query, and then their changes, until ctx ends or an error occurs.
@@ -101,6 +103,9 @@ func (x *execution) subscribe(ctx context.Context, n *parser.Subscribe, out Outp
 // run returns view.ErrStale only before it has sent anything.
 func (s *subscription) run(ctx context.Context, n *parser.Subscribe) error {
 	defer s.close()
+	if cause := s.db.jobFailure.Load(); cause != nil {
+		s.knowsFailure = *cause != "" // The start warns of it, as for any read.
+	}
 	err := s.withinTimeout(ctx, func(ctx context.Context) error {
 		err := s.start(ctx, n)
 		if err == nil {
@@ -133,12 +138,18 @@ func (s *subscription) run(ctx context.Context, n *parser.Subscribe) error {
 	}
 }
 
-// idle warns of a new outage, and lets the output flush.
+// idle warns of a new outage or failure, and lets the output flush.
 func (s *subscription) idle() error {
 	if outage := s.db.cache.Outage(s.job); outage != nil && !errors.Is(outage, s.outage) && s.Warn != nil {
 		s.outage = outage
 		s.Warn(s.withhold(fmt.Sprintf("the changes of job %s are delayed until its bucket can be read", s.job), outage))
 	}
+	cause := s.db.hostedFailure(s.db.cache.Known(s.job))
+	if cause != "" && !s.knowsFailure && s.Warn != nil {
+		s.Warn(fmt.Sprintf("the changes of job %s are delayed, because it has failed: %s", s.job,
+			s.summarizeFailure(s.job, cause)))
+	}
+	s.knowsFailure = cause != ""
 	return s.out.Idle()
 }
 

@@ -54,7 +54,7 @@ spec:
               valueFrom: {secretKeyRef: {name: {{ .Values.serviceMonitor.tokenSecret | default (include "sabot.secret" .) }}, key: token}}
           ports: [{name: postgres, containerPort: 5432}, {name: http, containerPort: 8080}
             {{- range .Values.httpSources.ports }}, {name: source-{{ . }}, containerPort: {{ . }}}{{ end }}]
-          # Unlike /readyz, this stays up during an outage of the bucket, so that clients get the cause.
+          # This stays up while the job fails or the bucket is down, so that clients get the last rows or the cause.
           readinessProbe: {httpGet: {path: /startupz, port: http}, periodSeconds: 5, timeoutSeconds: 5}
           terminationMessagePolicy: FallbackToLogsOnError
           resources: {{- toYaml .Values.container.resources | nindent 12 }}
