@@ -51,6 +51,19 @@ func (m *move) wantWarnings(flags string, want int) {
 	}
 }
 
+func TestStatusShowsTheCauseOfANewCopy(t *testing.T) {
+	m := newMove(t)
+	tier.Wait(t, "the server to release the slot", func() bool {
+		return m.db.Int("select count(*) from pg_replication_slots where active and slot_name = '"+m.slot+"'") == 0
+	})
+	m.db.Exec(m.removal)
+	m.turn("")
+	text := strings.Join(strings.Fields(m.expect("status j", 1)), " ")
+	if !strings.Contains(text, "The job began a new copy of") || !strings.Contains(text, m.slot+" no longer exists") {
+		t.Errorf("the status lacks the copy or its cause: %s", text)
+	}
+}
+
 func (m *move) wantNoSlot(db *servertest.Database) {
 	m.Helper()
 	if db.Int("select count(*) from pg_replication_slots where not temporary") > 0 {

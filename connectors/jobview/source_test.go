@@ -11,6 +11,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/conntest"
 	"github.com/sabot-stream/sabot/internal/testutil/fault"
@@ -84,6 +86,11 @@ func TestRedefinedView(t *testing.T) {
 	define("10 * cents as cents")
 	w.run("b", follower, run.Options{})
 	w.want("b", "total", "30")
+	manifest, _, err := checkpoint.Store{Bucket: w.bucket, Paths: checkpoint.NewPaths("b")}.Read(t.Context())
+	if x := manifest.GetIncidents(); len(x) != 1 || x[0].Kind != pb.Incident_NEW_COPY ||
+		!strings.Contains(x[0].Text, "has been redefined") {
+		t.Errorf("the incidents are %v, %v; want the new copy with its cause", x, err)
+	}
 
 	define("cents as amount")
 	w.refuses("b", follower, run.Options{}, `column "cents" of view a.x has been dropped`)
