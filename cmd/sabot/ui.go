@@ -12,13 +12,13 @@ import (
 	"os/signal"
 	"runtime"
 	"syscall"
-	"time"
 
 	"golang.org/x/term"
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/cmd/internal/jobs"
 	"github.com/sabot-stream/sabot/internal/base/clock"
+	"github.com/sabot-stream/sabot/internal/base/lobby"
 	"github.com/sabot-stream/sabot/internal/base/secret"
 	"github.com/sabot-stream/sabot/internal/control"
 	"github.com/sabot-stream/sabot/internal/control/pb"
@@ -78,7 +78,7 @@ func (c uiCmd) Run(ctx context.Context, w io.Writer) error {
 	}
 	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	srv := &http.Server{Handler: page, ReadHeaderTimeout: 5 * time.Second, MaxHeaderBytes: 16 << 10}
+	srv := lobby.NewHTTPServer(page)
 	// Serve takes no context, so only closing the server ends it.
 	defer context.AfterFunc(ctx, func() { _ = srv.Close() })()
 	address := "http://" + l.Addr().String() + "/"

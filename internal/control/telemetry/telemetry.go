@@ -37,6 +37,7 @@ import (
 
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/base/clock"
+	"github.com/sabot-stream/sabot/internal/base/lobby"
 	"github.com/sabot-stream/sabot/internal/base/secret"
 	"github.com/sabot-stream/sabot/internal/storage/metered"
 )
@@ -181,12 +182,8 @@ func (p *Process) Serve(ctx context.Context, addr string, e Endpoints) (at strin
 	if e.Page != nil {
 		mux.Handle("/", e.Page)
 	}
-	srv := &http.Server{
-		Handler:           mux,
-		MaxHeaderBytes:    16 << 10,
-		ReadHeaderTimeout: 5 * time.Second,
-		BaseContext:       func(net.Listener) context.Context { return ctx },
-	}
+	srv := lobby.NewHTTPServer(mux)
+	srv.BaseContext = func(net.Listener) context.Context { return ctx }
 	if e.TLS != nil {
 		l = requireTLS(srv, l, e.TLS)
 	}

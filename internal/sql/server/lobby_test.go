@@ -10,51 +10,6 @@ import (
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
-// peer is a connection that only has an address.
-type peer struct {
-	net.Conn
-	ip     string
-	closed bool
-}
-
-func (p *peer) RemoteAddr() net.Addr { return &net.TCPAddr{IP: net.ParseIP(p.ip)} }
-
-func (p *peer) Close() error {
-	p.closed = true
-	return nil
-}
-
-func TestFloodDisplacesItsOwnConnections(t *testing.T) {
-	l := &lobby{capacity: 64}
-	client, loggedIn := &peer{ip: "10.0.0.1"}, &peer{ip: "2001:db8::1"}
-	l.enter(client)
-	l.enter(loggedIn)
-	l.leave(loggedIn)
-	var flood []*peer
-	for i := range 200 { // each from another address of one IPv6 host
-		ip := net.ParseIP("2001:db8::")
-		ip[15] = byte(i)
-		flood = append(flood, &peer{ip: ip.String()})
-		l.enter(flood[i])
-	}
-	check := func(open int) {
-		t.Helper()
-		if client.closed || loggedIn.closed {
-			t.Fatal("the flood has displaced a client")
-		}
-		for i, p := range flood {
-			if want := i < len(flood)-open; p.closed != want {
-				t.Fatalf("connection %d of the flood: closed is %v, want %v", i, p.closed, want)
-			}
-		}
-	}
-	check(63)
-	if !l.shrink() {
-		t.Fatal("a full lobby has not freed any descriptor")
-	}
-	check(31)
-}
-
 func TestClientsLogInAndCancelDuringAFlood(t *testing.T) {
 	tier.Integration(t)
 	address := start(t, "", Options{Users: usersOf(t, "secret"), Connections: 2})
@@ -88,4 +43,29 @@ func TestClientsLogInAndCancelDuringAFlood(t *testing.T) {
 	if _, err := rows.Close(); stateOf(err) != "57014" {
 		t.Errorf("the canceled statement has ended with %v", err)
 	}
+}
+
+func TestAdministratorGetsAReservedConnection(t *testing.T) {
+	address := start(t, "", Options{Connections: 8, Users: usersOf(t, `"root" "x" *`+"\n"+`"app" "x" shop`)})
+	refused := func(user string) {
+		t.Helper()
+		if _, err := pgconn.Connect(t.Context(), "postgres://"+user+":x@"+address); stateOf(err) != "53300" {
+			t.Fatalf("%s: got %v, want too many connections", user, err)
+		}
+	}
+	for range 6 {
+		dial(t, "postgres://app:x@"+address)
+	}
+	refused("app")
+	for range 8 { // These name the administrator, but never log in.
+		conn, err := net.Dial("tcp", address)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer conn.Close()
+		conn.Write(encode(&pgproto3.StartupMessage{ProtocolVersion: 3 << 16, Parameters: map[string]string{"user": "root"}}))
+	}
+	dial(t, "postgres://root:x@"+address)
+	expect(t, dial(t, "postgres://root:x@"+address), "select count(*) from pg_stat_activity", "8")
+	refused("root")
 }

@@ -24,6 +24,7 @@ import (
 	"github.com/jeroenrinzema/psql-wire/pkg/types"
 
 	"github.com/sabot-stream/sabot/internal/base/clock"
+	"github.com/sabot-stream/sabot/internal/base/lobby"
 	"github.com/sabot-stream/sabot/internal/sql/backend"
 	"github.com/sabot-stream/sabot/internal/sql/session"
 )
@@ -48,6 +49,9 @@ const (
 	// maxWaiting bounds the connections that have not logged in yet, each of which holds some tens
 	// of kilobytes.
 	maxWaiting = 1024
+	// maxReserved is the number of connections that only users with the grant * get, so that they can
+	// end the others. A small server reserves a quarter of its connections instead.
+	maxReserved = 3
 )
 
 type server struct {
@@ -55,7 +59,7 @@ type server struct {
 	db *session.DB
 
 	handshake *wire.Server
-	lobby     lobby
+	lobby     *lobby.Lobby // of the connections that have not logged in, including cancel requests
 
 	heapFull atomic.Bool
 	mu       sync.Mutex
@@ -65,7 +69,7 @@ type server struct {
 // Serve accepts clients until ctx ends. It then closes the listener and all connections.
 func Serve(ctx context.Context, l net.Listener, db *session.DB, opt Options) error {
 	s := &server{Options: opt, db: db, sessions: map[uint64]*connection{}}
-	s.lobby.capacity = maxWaiting
+	s.lobby = lobby.New(maxWaiting)
 	if s.Observer == nil {
 		s.Observer = noObserver{}
 	}
@@ -83,7 +87,7 @@ func Serve(ctx context.Context, l net.Listener, db *session.DB, opt Options) err
 		if errors.Is(err, net.ErrClosed) {
 			return nil
 		}
-		if errors.Is(err, syscall.EMFILE) && s.lobby.shrink() {
+		if errors.Is(err, syscall.EMFILE) && s.lobby.Shrink() {
 			continue
 		}
 		if err != nil { // such as a lack of memory, which passes
@@ -91,7 +95,7 @@ func Serve(ctx context.Context, l net.Listener, db *session.DB, opt Options) err
 			_ = clock.Real().Sleep(ctx, 100*time.Millisecond)
 			continue
 		}
-		s.lobby.enter(conn)
+		s.lobby.Enter(conn)
 		connections.Go(func() { s.serve(ctx, conn) })
 	}
 }
@@ -115,7 +119,7 @@ func (s *socket) Write(p []byte) (int, error) {
 
 func (s *server) serve(ctx context.Context, conn net.Conn) {
 	defer conn.Close()
-	defer s.lobby.leave(conn)
+	defer s.lobby.Leave(conn)
 	defer context.AfterFunc(ctx, func() { conn.Close() })()
 	defer func() {
 		if p := recover(); p != nil {
@@ -148,7 +152,7 @@ func (s *server) serve(ctx context.Context, conn net.Conn) {
 	defer s.leave(key)
 	s.Observer.LoggedIn()
 	defer s.Observer.LoggedOut()
-	s.lobby.leave(conn)
+	s.lobby.Leave(conn)
 	raw.writesLeft, reader.MaxMessageSize = -1, maxMessage
 	_ = conn.SetDeadline(time.Time{})
 	c.run(ctx)
@@ -221,6 +225,10 @@ func (s *server) join(c *connection) (key uint64, err error) {
 	defer s.mu.Unlock()
 	if len(s.sessions) >= s.Connections {
 		return 0, refusal("53300", "the server has reached its limit of %d connections", s.Connections)
+	}
+	if reserved := min(maxReserved, s.Connections/4); c.isRestricted && len(s.sessions) >= s.Connections-reserved {
+		return 0, refusal("53300", "the last %d of the server's %d connections are reserved for users with the "+
+			"grant *: close a connection, and try again", reserved, s.Connections)
 	}
 	var secret [8]byte
 	for key == 0 || s.sessions[key] != nil {

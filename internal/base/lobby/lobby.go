@@ -1,4 +1,5 @@
-package server
+// Package lobby bounds the connections that strangers can hold open, without locking anyone out.
+package lobby
 
 import (
 	"net"
@@ -7,19 +8,22 @@ import (
 	"sync"
 )
 
-// lobby holds the connections that have not logged in, including cancel requests. If it is full, a
+// Lobby holds connections that may be closed, such as those that have not logged in. If it is full, a
 // new connection displaces the oldest one of the host that has the most. A flood thus displaces its
 // own connections, and even a client on the same host has the time in which all others arrive.
 // It is safe for concurrent use.
 //
 // Refusing new connections instead would let idle ones keep out logins and cancel requests. The
 // progress of a login is ignored, because a flood can send its first bytes as easily as nothing.
-type lobby struct {
+type Lobby struct {
 	mu       sync.Mutex
 	capacity int
 	waiting  []guest // oldest first
 	perHost  map[netip.Prefix]int
 }
+
+// New returns a lobby for a number of connections.
+func New(capacity int) *Lobby { return &Lobby{capacity: capacity, perHost: map[netip.Prefix]int{}} }
 
 type guest struct {
 	conn net.Conn
@@ -38,31 +42,30 @@ func hostOf(conn net.Conn) netip.Prefix {
 	return host
 }
 
-// enter adds a connection, and closes another one if there is no room.
-func (l *lobby) enter(conn net.Conn) {
+// Enter adds a connection, and closes another one if there is no room.
+func (l *Lobby) Enter(conn net.Conn) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.perHost == nil {
-		l.perHost = map[netip.Prefix]int{}
-	}
 	host := hostOf(conn)
 	l.waiting = append(l.waiting, guest{conn, host})
 	l.perHost[host]++
 	l.displace()
 }
 
-// leave removes a connection, unless it has left or has been displaced.
-func (l *lobby) leave(conn net.Conn) {
+// Leave removes a connection, unless it has left or has been displaced. It reports whether it did.
+func (l *Lobby) Leave(conn net.Conn) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if i := slices.IndexFunc(l.waiting, func(g guest) bool { return g.conn == conn }); i >= 0 {
+	i := slices.IndexFunc(l.waiting, func(g guest) bool { return g.conn == conn })
+	if i >= 0 {
 		l.remove(i)
 	}
+	return i >= 0
 }
 
-// shrink halves the capacity for good, because the process is out of file descriptors, which
-// statements need too. It reports whether that has closed a connection.
-func (l *lobby) shrink() bool {
+// Shrink halves the capacity for good, because the process is out of file descriptors, which
+// its work needs too. It reports whether that has closed a connection.
+func (l *Lobby) Shrink() bool {
 	const minCapacity = 16
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -75,7 +78,7 @@ func (l *lobby) shrink() bool {
 }
 
 // displace closes connections until the others fit. The caller holds the lock.
-func (l *lobby) displace() {
+func (l *Lobby) displace() {
 	for len(l.waiting) > l.capacity {
 		most := 0
 		for _, n := range l.perHost {
@@ -87,7 +90,7 @@ func (l *lobby) displace() {
 	}
 }
 
-func (l *lobby) remove(i int) {
+func (l *Lobby) remove(i int) {
 	host := l.waiting[i].host
 	l.waiting = slices.Delete(l.waiting, i, i+1)
 	l.perHost[host]--
