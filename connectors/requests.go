@@ -25,6 +25,8 @@ type Env struct {
 	// Warn tells the user about input that a source leaves unread. It is set for Describe and Discover, unless
 	// nobody would see it. Unlike Notice, it is shown at every start, and while the job runs.
 	Warn func(string)
+	// RowLimit is set for the readers of a process or a statement whose memory is limited.
+	RowLimit RowLimit
 	// OnNewCopy receives the calls of ReportNewCopy. A job sets it for its readers.
 	OnNewCopy func(table, cause string)
 }

@@ -67,6 +67,14 @@ func NewGuard(limit, available int64, c clock.Clock) *Guard {
 	}
 }
 
+// Limit returns the bytes that the guard enforces, or 0 if it enforces none.
+func (g *Guard) Limit() int64 {
+	if g == nil || g.limit < MinEnforced {
+		return 0
+	}
+	return lowest(g.limit, g.available)
+}
+
 // ExceededError reports that a process needs more memory than it may use. Sizes are in bytes.
 type ExceededError struct{ Resident, Limit, Available int64 }
 

@@ -312,7 +312,8 @@ func sourcesOf(g *planner.Graph, n *planner.Node) (names []string) {
 
 func (b *builder) env() connectors.Env {
 	return connectors.Env{Job: b.manifest.Job, Run: b.manifest.Run, Instance: b.manifest.Instance.GetId(),
-		Log: b.opt.Log, Now: b.opt.Clock.Now, OnNewCopy: b.opt.OnNewCopy}
+		Log: b.opt.Log, Now: b.opt.Clock.Now, OnNewCopy: b.opt.OnNewCopy,
+		RowLimit: connectors.RowLimitOf(b.opt.Guard.Limit())}
 }
 
 // openRequest returns the fields that all readers of a lane have in common.
