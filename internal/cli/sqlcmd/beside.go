@@ -75,6 +75,7 @@ func ListenBeside(ctx context.Context, o BesideOptions, p Process) (*Beside, err
 // exceeds its limit, so statements must fail well before that.
 func (b *Beside) limitMemory(process int64) {
 	b.sessions.Memory = process / 5
+	b.sessions.Pool = process / 4
 	b.sessions.Shared = process / 4
 	b.server.Memory = b.sessions.Memory
 	b.server.Heap = process / 3 * 2

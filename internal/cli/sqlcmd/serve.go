@@ -54,6 +54,7 @@ func (f Flags) limitServer(opt *session.Options) (heap int64) {
 	}
 	if total > 0 { // the machine's memory may be unknown
 		heap, opt.Shared = server.LimitProcess(total)
+		opt.Pool = total / 2
 	}
 	return heap
 }

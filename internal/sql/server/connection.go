@@ -47,6 +47,8 @@ type connection struct {
 	source   string                                  // the text that the positions of errors refer to
 	observer Observer
 
+	stall stall // only watchHeap uses it
+
 	terminated   atomic.Bool
 	isRestricted bool // its user lacks the grant *
 

@@ -28,6 +28,8 @@ var errHeapFull = refusal("53200", "the server is out of memory: try again later
 // watchHeap bounds the sum of all tables and statements. While the heap exceeds its limit, it
 // cancels writes and large statements. DROP and TRUNCATE have nothing to interrupt, so they still
 // work. Small reads go on, because the memory may belong to one view of a job in the same process.
+//
+// A statement cannot be canceled while it waits for its client to read, so such a client is disconnected.
 func (s *server) watchHeap(ctx context.Context) {
 	for s.Heap > 0 && clock.Real().Sleep(ctx, heapInterval) == nil {
 		if s.heapFull.Load() {
@@ -42,10 +44,29 @@ func (s *server) watchHeap(ctx context.Context) {
 				if c.isLarge.Load() {
 					c.interrupt(errHeapFull)
 				}
+				if c.stall.lasts(c.flushes.Load()) {
+					_ = c.stream.SetWriteDeadline(time.Unix(1, 0)) // a closed connection ends the write too
+				}
 			}
 			s.mu.Unlock()
 		}
 	}
+}
+
+// stall measures for how many checks of a full heap a connection has been in the same write.
+type stall struct {
+	flushes uint64 // as in sender
+	checks  int
+}
+
+// lasts counts a check, and reports whether the client has stopped reading.
+func (s *stall) lasts(flushes uint64) bool {
+	const patience = int(time.Second / heapInterval)
+	if flushes != s.flushes {
+		*s = stall{flushes: flushes}
+	}
+	s.checks++
+	return flushes%2 == 1 && s.checks > patience
 }
 
 // markLarge implements session.Session.OnLarge.

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"net"
 	"slices"
+	"sync/atomic"
 
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/jackc/pgx/v5/pgproto3"
@@ -20,6 +21,8 @@ type sender struct {
 	stream  net.Conn
 	pending []byte
 	err     error // the first failure, which ends the connection
+
+	flushes atomic.Uint64 // counts the beginnings and ends of writes, so it is odd during one
 }
 
 const (
@@ -38,7 +41,9 @@ func (s *sender) send(m pgproto3.BackendMessage) {
 
 func (s *sender) flush() {
 	if s.err == nil && len(s.pending) > 0 {
+		s.flushes.Add(1)
 		_, s.err = s.stream.Write(s.pending)
+		s.flushes.Add(1)
 	}
 	if s.pending = s.pending[:0]; cap(s.pending) > 4*flushBytes {
 		s.pending = nil

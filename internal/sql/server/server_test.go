@@ -40,7 +40,13 @@ func (f failOnLog) Write(p []byte) (int, error) {
 // start runs a startup script, and returns the address of a server.
 func start(t testing.TB, startup string, opt Options) string {
 	t.Helper()
-	db := session.Open(session.Options{Memory: 64 << 20, Timeout: time.Hour}) // out of reach, even with the race detector
+	return startWith(t, startup, opt, session.Options{Memory: 64 << 20})
+}
+
+func startWith(t testing.TB, startup string, opt Options, sessions session.Options) string {
+	t.Helper()
+	sessions.Timeout = time.Hour // out of reach, even with the race detector
+	db := session.Open(sessions)
 	if err := db.Session().Run(t.Context(), "startup", startup, session.CSV(io.Discard)); err != nil {
 		t.Fatal(err)
 	}

@@ -20,6 +20,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/sql/binder"
 	"github.com/sabot-stream/sabot/internal/sql/pgcatalog"
 	"github.com/sabot-stream/sabot/internal/sql/published"
+	"github.com/sabot-stream/sabot/internal/worker/inline"
 	"github.com/sabot-stream/sabot/view"
 )
 
@@ -178,7 +179,8 @@ const maxHeldBytes = 16 << 20
 type heldOutput struct {
 	Output
 	jobs     *published.Jobs
-	columns  *[]Column // nil before Begin
+	share    *inline.Share // may be nil
+	columns  *[]Column     // nil before Begin
 	batches  []arrow.RecordBatch
 	bytes    int64
 	released bool
@@ -194,6 +196,12 @@ func (h *heldOutput) Begin(columns []Column) error {
 
 func (h *heldOutput) Rows(rows arrow.RecordBatch) error {
 	if h.released {
+		return h.Output.Rows(rows)
+	}
+	if !h.share.Offer(batch.Bytes(rows.Columns()) + rows.NumRows()) {
+		if err := h.release(); err != nil {
+			return err
+		}
 		return h.Output.Rows(rows)
 	}
 	copies, all := make([]arrow.Array, rows.NumCols()), operator.Iota(int(rows.NumRows()))

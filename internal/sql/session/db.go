@@ -36,6 +36,8 @@ type Options struct {
 	// Memory limits the bytes that one statement, or one materialized view, holds in operators and
 	// results. The process may need twice as much, because of garbage. 0 means no limit.
 	Memory int64
+	// Pool limits the bytes that all running statements hold together. 0 means no such limit.
+	Pool int64
 	// Shared limits the bytes that all sessions use to read the bucket. Half of it bounds the cache.
 	// The rest is for scans of large views, which wait for their turn. 0 means no such limit.
 	Shared int64
@@ -97,6 +99,7 @@ type DB struct {
 
 	watches   published.Watches
 	admission *published.Admission // may be nil
+	pool      *inline.Pool         // likewise
 	exported  sync.Map             // *pinned by its name
 
 	databaseViews published.DatabaseViews
@@ -115,6 +118,9 @@ func Open(opt Options) *DB {
 	db.connectors = declared.ConnectorsOf(opt.Connectors)
 	db.directReads = published.NewDirectReads()
 	cacheBytes := cmp.Or(max(0, opt.Memory)/2, 256<<20)
+	if opt.Pool > 0 {
+		db.pool = inline.NewPool(opt.Pool, opt.Memory)
+	}
 	if opt.Shared > 0 {
 		cacheBytes, db.admission = min(cacheBytes, opt.Shared/2), published.NewAdmission(opt.Shared/2)
 	}
@@ -232,6 +238,7 @@ type execution struct {
 	now      time.Time
 	warnings []string
 	memory   *inline.Budget // nil without a limit
+	share    *inline.Share  // of memory, which finish closes; may be nil
 	jobs     *published.Jobs
 	// interruptedSync says what a sync was waiting for when the statement was canceled. It may be nil.
 	interruptedSync error
@@ -273,17 +280,18 @@ func (s *Session) begin(st Statement) *execution {
 	if s.pinned != nil {
 		jobs.Pins = s.pinned.commits
 	}
-	return &execution{Session: s, Statement: st, now: s.db.opt.Now(), memory: s.budget(), jobs: jobs,
+	share := s.db.pool.Share()
+	return &execution{Session: s, Statement: st, now: s.db.opt.Now(), memory: s.budget(share), share: share, jobs: jobs,
 		files: fileGrants{}, inputs: map[string]string{}, fetched: map[any]fetched{}}
 }
 
 // budget returns the memory for one statement, or nil if there is no limit.
-func (s *Session) budget() *inline.Budget {
+func (s *Session) budget(share *inline.Share) *inline.Budget {
 	if s.db.opt.Memory <= 0 {
 		s.NoteLarge() // Nothing shows that it is small.
 		return nil
 	}
-	return &inline.Budget{Limit: s.db.opt.Memory, OnLarge: s.OnLarge}
+	return &inline.Budget{Limit: s.db.opt.Memory, OnLarge: s.OnLarge, Share: share}
 }
 
 // NoteLarge calls OnLarge, unless that is nil.
@@ -305,7 +313,8 @@ func (s *Session) timeZone() string {
 }
 
 func (x *execution) env() connectors.Env {
-	return connectors.Env{Job: "sql", Log: slog.New(slog.DiscardHandler), Now: x.db.opt.Now, Warn: x.warnOfInput}
+	return connectors.Env{Job: "sql", Log: slog.New(slog.DiscardHandler), Now: x.db.opt.Now, Warn: x.warnOfInput,
+		RowLimit: x.memory.RowLimit()}
 }
 
 // warnOfInput notes that a source leaves some input unread. Only the owner may see the names of files.

@@ -28,7 +28,9 @@ func (s *Session) Run(ctx context.Context, file, source string, out Output) erro
 func (s *Session) Parse(ctx context.Context, file, source string) ([]Statement, error) {
 	ctx, cancel := withTimeout(ctx, s.db.opt.Timeout, s.Settings.Timeout())
 	defer cancel()
-	memory := s.budget()
+	share := s.db.pool.Share()
+	defer share.Close()
+	memory := s.budget(share)
 	return parse(file, source, func(bytes int64) error { return memory.Check(ctx, bytes) })
 }
 
@@ -258,7 +260,7 @@ func (x *execution) runOnJobs(ctx context.Context, out Output) (tag string, err 
 		clear(x.fetched)
 		x.databases.startOver()
 		x.warnings, x.failureChecks = nil, nil
-		held := &heldOutput{Output: out, jobs: x.jobs}
+		held := &heldOutput{Output: out, jobs: x.jobs, share: x.share}
 		tag, err = x.run(ctx, held)
 		if err == nil || errors.Is(err, errEnough) {
 			x.warnOfFailures()

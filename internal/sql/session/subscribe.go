@@ -80,7 +80,7 @@ func (x *execution) subscribe(ctx context.Context, n *parser.Subscribe, out Outp
 	}
 	for attempt := 1; ; attempt++ {
 		s := &subscription{execution: x, out: live}
-		x.subscription, x.memory = s, x.budget()
+		x.subscription, x.memory = s, x.budget(x.share)
 		clear(x.fetched)
 		x.failureChecks = nil
 		err := s.run(ctx, n)
@@ -129,6 +129,7 @@ func (s *subscription) run(ctx context.Context, n *parser.Subscribe) error {
 		// A view may be unreadable for a while, as may the bucket.
 		if caughtUp || (base.KindOf(err) == base.Retry && !errors.Is(err, view.ErrStale)) {
 			if err = s.idle(); err == nil {
+				s.memory.Settle()
 				err = s.wait(ctx, watch, caughtUp)
 			}
 		}

@@ -43,6 +43,7 @@ func (x *execution) withhold(what string, cause error) string {
 // removes what the author of the statement may not see.
 func (x *execution) finish(err *error) {
 	*err = recovered(recover(), *err)
+	defer x.share.Close()
 	x.databases.close()
 	if source, ok := errors.AsType[*inline.SourceError](*err); ok && errors.Is(source, connectors.ErrGaveWay) {
 		*err = errGaveWay(cmp.Or(x.inputs[source.Source], "a table"))

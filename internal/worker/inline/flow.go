@@ -183,6 +183,7 @@ type node struct {
 	started bool  // it has taken a batch
 	visited bool  // by Run
 	held    int64 // bytes charged to the budget
+	buffers int64 // bytes of its largest batch
 }
 
 type edge struct {
@@ -323,7 +324,11 @@ func (n *node) Emit(b *batch.Batch) error {
 		b = f.apply(b, n.all.Of(b))
 	}
 	defer b.Release()
-	if err := n.flow.limit(b.Bytes()); err != nil {
+	bytes := b.Bytes()
+	if err := n.flow.limit(bytes); err != nil {
+		return err
+	}
+	if err := n.chargeBuffers(b.N, bytes); err != nil {
 		return err
 	}
 	for _, e := range n.to {

@@ -3,7 +3,9 @@ package inline
 import (
 	"context"
 	"fmt"
+	"math"
 
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
 )
 
@@ -16,6 +18,7 @@ type Budget struct {
 	Limit int64 // in bytes
 	// OnLarge is called whenever the memory grows to more than SmallBytes. It may be nil.
 	OnLarge func()
+	Share   *Share // may be nil
 	used    int64
 }
 
@@ -28,10 +31,26 @@ func (b *Budget) noteGrowth(bytes int64) {
 	}
 }
 
-// MemoryError reports that a Budget is exceeded.
-type MemoryError struct{ Limit int64 }
+// RowLimit returns the limit for the readers of a flow. A statement holds fewer copies of a row
+// than a job does, but the budget counts none that its connector holds.
+func (b *Budget) RowLimit() connectors.RowLimit {
+	if b == nil {
+		return 0
+	}
+	return connectors.RowLimitOf(min(b.Limit, math.MaxInt64/8) * 8)
+}
+
+// MemoryError reports that a Budget is exceeded, or its Pool.
+type MemoryError struct {
+	Limit    int64
+	IsShared bool // the Pool is exceeded
+}
 
 func (e *MemoryError) Error() string {
+	if e.IsShared {
+		return fmt.Sprintf("out of memory: the running statements together need more than %.4g MiB; try again "+
+			"later, or end those in pg_stat_activity whose clients have stopped reading", float64(e.Limit)/(1<<20))
+	}
 	return fmt.Sprintf("out of memory: the statement needs more than its limit of %.4g MiB; "+
 		"select fewer rows or columns, or raise the limit", float64(e.Limit)/(1<<20))
 }
@@ -46,9 +65,16 @@ func (b *Budget) Resize(held *int64, bytes int64) error {
 	b.used += bytes - *held
 	*held = bytes
 	if b.used > b.Limit {
-		return &MemoryError{b.Limit}
+		return &MemoryError{Limit: b.Limit}
 	}
-	return nil
+	return b.Share.cover(b.used, 0)
+}
+
+// Settle returns the memory of the rows that the client has read to the pool. It is for a statement that has no end.
+func (b *Budget) Settle() {
+	if b != nil {
+		b.Share.shrink(b.used)
+	}
 }
 
 // Check returns the cause of ctx if it has ended, or a *MemoryError unless there is room for
@@ -58,10 +84,12 @@ func (b *Budget) Check(ctx context.Context, bytes int64) error {
 	switch {
 	case ctx.Err() != nil:
 		return context.Cause(ctx)
-	case b != nil && b.used+bytes > b.Limit:
-		return &MemoryError{b.Limit}
+	case b == nil:
+		return nil
+	case b.used+bytes > b.Limit:
+		return &MemoryError{Limit: b.Limit}
 	}
-	return nil
+	return b.Share.cover(b.used+bytes, 0)
 }
 
 // settle frees the state that an operator has deleted, and charges the rest to the budget.

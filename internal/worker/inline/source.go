@@ -158,6 +158,7 @@ func (n *node) read(split connectors.Split, upcoming []connectors.Split) (err er
 		SharedClient: n.flow.clients.Of(n.Spec.Name),
 		Statement:    n.flow.Statement,
 	}
+	req.RowLimit = n.flow.Memory.RowLimit()
 	req.Excludes = pushdown.Excludes(n.Where, n.Spec.Source, n.Out.Columns)
 	if req.Predicate, err = n.predicate(); err != nil {
 		return err
