@@ -27,6 +27,8 @@ type capture struct {
 	columns []string         // of the table that the job reads
 	types   []arrow.DataType // by column
 
+	rowLimit connectors.RowLimit
+
 	identity  connectors.Identity // of Described, for the table of a mirror
 	due       bool                // this session copies the table
 	postponed postponement
@@ -87,6 +89,7 @@ func newCapture(table connectors.CapturedTable, env connectors.Env) *capture {
 		numbered:      numbered,
 		source:        source,
 		anyKey:        source.InsertsOnly,
+		rowLimit:      env.RowLimit,
 		build:         batch.NewBuilder(table.Schema),
 	}
 	if source.mirror != nil {
@@ -101,7 +104,7 @@ func newCapture(table connectors.CapturedTable, env connectors.Env) *capture {
 // fork returns a capture that decodes the rows of a copy independently of t.
 func (t *capture) fork() *capture {
 	f := &capture{CapturedTable: t.CapturedTable, source: t.source, columns: t.columns, types: t.types,
-		build: batch.NewBuilder(t.Schema)}
+		rowLimit: t.rowLimit, build: batch.NewBuilder(t.Schema)}
 	f.at.Upserts = t.at.Upserts
 	f.define(t.at.Table, t.catalog)
 	// The server computes the generated columns, so their inputs, which may be excluded, are not
@@ -162,9 +165,9 @@ func (t *capture) copied(row *tuple) bool {
 	return t.at.hasAllRows() || !t.order.comparable() || t.order.compare(t.keyOf(row), t.at.After) <= 0
 }
 
-// appendRow decodes and appends a row. A value may not fit its Arrow type, such as NaN in a decimal.
-// Unless the job keeps such rows, the row then becomes a dead letter. It must be absent from the
-// results, so an update turns into a delete.
+// appendRow decodes and appends a row. A value may not fit its Arrow type, such as NaN in a decimal,
+// or may have been too large to receive. Unless the job keeps such rows, the row then becomes a dead
+// letter. It must be absent from the results, so an update turns into a delete.
 func (d *decoder) appendRow(t *capture, op string, row *tuple) {
 	rows := t.changes.Len()
 	var gaps connectors.Gaps
@@ -176,7 +179,7 @@ func (d *decoder) appendRow(t *capture, op string, row *tuple) {
 		value := row.values[at]
 		d.bytes += len(value)
 		switch {
-		case row.kinds[at] == textValue && t.parsers[c].append(t.build, c, t.types[c], value):
+		case row.kinds[at] == textValue && !isPlaceholder(value) && t.parsers[c].append(t.build, c, t.types[c], value):
 		case row.kinds[at] == unchangedValue && op == connectors.OpUpdate:
 			t.build.AppendNull(c)
 			gaps.Omitted = append(gaps.Omitted, c)
@@ -222,6 +225,9 @@ func (t *capture) explain(c int, row *tuple) (reason, remedy string) {
 	value := row.values[t.columnAt[c]]
 	if row.kinds[t.columnAt[c]] == failedValue {
 		return fmt.Sprintf("column %q cannot be generated: %.200s", t.columns[c], value), correctRow
+	}
+	if isPlaceholder(value) {
+		return t.explainPlaceholder(t.columns[c], value), connectors.LargeValueRemedy(t.source.mirrors())
 	}
 	reason = fmt.Sprintf("column %q: %.60q is not a value of type %s", t.columns[c], value, types.Name(t.types[c]))
 	if t.source.mirror != nil {
@@ -299,7 +305,7 @@ func (t *capture) save(row *tuple) []byte {
 	values := map[string]savedValue{}
 	for c, at := range t.columnAt {
 		v := savedValue{Column: t.at.Table.column(t.columns[c])}
-		if at < 0 || at >= len(row.kinds) || row.kinds[at] == failedValue {
+		if at < 0 || at >= len(row.kinds) || row.kinds[at] == failedValue || isPlaceholder(row.values[at]) {
 			continue // the row lacks the value, so it cannot be replayed
 		}
 		if row.kinds[at] == textValue {

@@ -2,6 +2,7 @@ package postgres
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -249,6 +250,24 @@ func (s *logStream) appendChange(ctx context.Context, t *capture, kind byte) err
 		s.reject(t, &c.old, "", t.mismatch, correctRow)
 		return nil
 	}
+	var tooLarge string
+	if c.hasOld {
+		tooLarge = t.whyUnidentified(&c.old)
+	}
+	if c.hasNew {
+		tooLarge = cmp.Or(tooLarge, t.whyUnidentified(&c.new))
+	}
+	switch {
+	case tooLarge == "":
+		// The change can be applied.
+	case t.maySkipChanges(): // The log keeps the value for good, but the table may no longer have it.
+		return s.resnapshot(ctx, t, tooLarge)
+	case t.acceptsLosses():
+		s.reject(t, &tuple{}, "", tooLarge, connectors.LargeValueRemedy(false))
+		return nil
+	default:
+		return t.incomplete("%s; raise --memory to read it", tooLarge)
+	}
 	// An update of the key, or of a table without a key, becomes a delete and an insert. The two
 	// rows may lie on different sides of the snapshot's progress, so each is checked separately.
 	differs := func(k int) bool { return !bytes.Equal(c.old.values[k], c.new.values[k]) }
@@ -291,7 +310,7 @@ func (s *logStream) checkLabels(ctx context.Context, t *capture, row *tuple) err
 		}
 		// A resnapshot has accepted the labels that were renamed before it. Their rows become dead letters.
 		accepted := t.acceptsLosses() && s.lsn < s.verified
-		if row.kinds[at] != textValue || accepted || hadLabels() {
+		if row.kinds[at] != textValue || isPlaceholder(row.values[at]) || accepted || hadLabels() {
 			continue
 		}
 		if err := s.verifyRelation(ctx, s.change.relation); err != nil {

@@ -82,6 +82,16 @@ type block struct {
 	rows, bytes int
 	key         []string // of the last row
 	last        bool     // of the table; it may be empty
+
+	taken chan struct{} // nil unless its connection waits for the consumer
+}
+
+// take lets the connection that has read the block continue, and returns the block.
+func (b block) take() block {
+	if b.taken != nil {
+		close(b.taken)
+	}
+	return b
 }
 
 func (b block) release() {
@@ -316,15 +326,26 @@ func (c *copier) read(ctx context.Context, r *keyRange, t *capture) error {
 		for _, value := range key {
 			b.key = append(b.key, string(value))
 		}
+		if d.bytes > 2*maxChunkBytes { // A full queue of large rows would not fit in memory.
+			b.taken = make(chan struct{})
+		}
 		d.rows, d.bytes = 0, 0
 		if !r.table.startsOver() {
 			defer c.session.noteStall()()
 		}
 		select {
 		case r.blocks <- b:
-			return nil
 		case <-ctx.Done():
 			b.release()
+			return ctx.Err()
+		}
+		if b.taken == nil {
+			return nil
+		}
+		select {
+		case <-b.taken:
+			return nil
+		case <-ctx.Done():
 			return ctx.Err()
 		}
 	}
@@ -340,6 +361,10 @@ func (c *copier) read(ctx context.Context, r *keyRange, t *capture) error {
 			t.build.Reserve()
 		}
 		row.setNullable(values)
+		// For the destination of a mirror, the bad record already sets the table aside.
+		if err := t.checkIdentified(&row); err != nil && !t.source.takesUpserts() {
+			return err
+		}
 		d.appendRow(t, r.table.op, &row)
 		for i, at := range t.keyAt {
 			key[i] = append(key[i][:0], row.values[at]...)

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+
+	"github.com/sabot-stream/sabot/connectors"
 )
 
 // A copy that delays complete tables takes turns with the log. Each turn needs a new snapshot, so
@@ -140,8 +142,9 @@ func (f *feed) copyTables(ctx context.Context, db *pgx.Conn, tables []*capture, 
 		return nil
 	}
 	t, err := f.copyRows(ctx, db, wanted, turn)
+	_, isTooLarge := errors.AsType[*connectors.TableError](err) // Another attempt would meet the same row.
 	switch {
-	case t == nil, errors.Is(err, errRestart), ctx.Err() != nil:
+	case t == nil, errors.Is(err, errRestart), ctx.Err() != nil, isTooLarge:
 		return err
 	case errors.Is(err, errBadRepair):
 		return f.resnapshot(ctx, t, err.Error())
@@ -250,7 +253,7 @@ func (f *feed) takeBlock(ctx context.Context, t *capture, b block) (err error) {
 		b.release()
 		return err
 	}
-	t.block = b
+	t.block = b.take()
 	f.rows, f.bytes = f.rows+b.rows, f.bytes+b.bytes
 	if b.last && t.spool == nil {
 		t.finishCopy()

@@ -62,6 +62,7 @@ func (r *currentReader) open(ctx context.Context, req connectors.OpenRequest) (e
 	}
 	rest := f.newTableCopy(ctx, t)
 	rest.read = t.source.reading(c, c.Key)
+	rest.read.rowLimit = t.rowLimit
 	db := r.db.PgConn()
 	rest.whole = func(ctx context.Context, a admission) (boundQuery, error) {
 		return keys.query(a, quoteList(t.columns)), checkUnmigrated(ctx, db, c.OID)
@@ -286,7 +287,7 @@ func (r *currentReader) Read(ctx context.Context) (connectors.Chunk, error) {
 	select {
 	case b, ok := <-r.current.blocks:
 		if ok {
-			t.block = b
+			t.block = b.take()
 			return t.chunk(ctx, t.at.encodeShared())
 		}
 	case <-ctx.Done():

@@ -63,6 +63,7 @@ func (d database) config(ctx context.Context) (*pgx.ConnConfig, error) {
 	// Connection poolers such as PgBouncer do not keep prepared statements between transactions.
 	c.DefaultQueryExecMode = pgx.QueryExecModeExec
 	d.watchSilence(&c.Config)
+	addSieve(&c.Config)
 	return c, nil
 }
 

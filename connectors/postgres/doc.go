@@ -40,6 +40,9 @@
 // The slot follows the committed position, without ever making the job a synchronous standby; see
 // confirm.go.
 //
+// No connection holds a value that is large and unread, or too large for the memory limit; see
+// sieve.go.
+//
 // The server computes the generated columns that the log lacks, or reads them from the table; see
 // generated.go.
 //

@@ -183,16 +183,26 @@ func (f *feed) generate(ctx context.Context, t *capture) error {
 	var rows []*tuple
 	for i := range g.waiting {
 		row := &g.waiting[i]
-		if row.op != connectors.OpDelete || g.wholeOldRows {
+		switch {
+		case row.op == connectors.OpDelete && !g.wholeOldRows:
+			for range g.columns {
+				row.add(nullValue, nil)
+			}
+		case t.largeInput(g.columns, &row.tuple) == "":
 			rows = append(rows, &row.tuple)
-			continue
-		}
-		for range g.columns {
-			row.add(nullValue, nil)
+		default:
+			if err := f.evaluateEach(ctx, t, &row.tuple); err != nil {
+				return fmt.Errorf("compute the generated columns of table %s: %w", t.source.Table, err)
+			}
 		}
 	}
 	if err := f.evaluate(ctx, t, g.columns, rows); err != nil {
 		return fmt.Errorf("compute the generated columns of table %s: %w", t.source.Table, err)
+	}
+	for i := range g.waiting {
+		if err := t.checkIdentified(&g.waiting[i].tuple); err != nil {
+			return err
+		}
 	}
 	f.rows -= len(g.waiting) // appendRow counts them again
 	current := f.commitTime
@@ -201,6 +211,33 @@ func (f *feed) generate(ctx context.Context, t *capture) error {
 		f.appendRow(t, g.waiting[i].op, &g.waiting[i].tuple)
 	}
 	g.waiting, f.commitTime = nil, current
+	return nil
+}
+
+// largeInput describes a discarded value from which one of some columns is generated, or returns "".
+func (t *capture) largeInput(columns []string, row *tuple) string {
+	for _, at := range t.generator.inputAt {
+		if !isPlaceholder(row.values[at]) {
+			continue
+		}
+		for _, name := range columns {
+			if slices.Contains(t.at.Table.column(name).Inputs, t.layout[at]) {
+				return t.explainPlaceholder(t.layout[at], row.values[at])
+			}
+		}
+	}
+	return ""
+}
+
+// evaluateEach is like evaluate for a row with a discarded input. Only the columns that need it fail.
+func (f *feed) evaluateEach(ctx context.Context, t *capture, row *tuple) error {
+	for _, name := range t.generator.columns {
+		if why := t.largeInput([]string{name}, row); why != "" {
+			row.add(failedValue, []byte(why))
+		} else if err := f.evaluate(ctx, t, []string{name}, []*tuple{row}); err != nil {
+			return err
+		}
+	}
 	return nil
 }
 
@@ -214,7 +251,10 @@ func (f *feed) evaluate(ctx context.Context, t *capture, columns []string, rows 
 	if err != nil {
 		return err
 	}
+	sieve := sieveOf(f.queries.PgConn())
+	sieve.limit = t.rowLimit // A value may be much larger than its inputs.
 	result := f.queries.PgConn().ExecParams(ctx, t.generatorQuery(columns, len(rows)), inputs, nil, nil, nil).Read()
+	sieve.limit = 0
 	switch err := result.Err; {
 	case err == nil:
 		for i, values := range result.Rows {
@@ -252,7 +292,8 @@ func (g *generator) encodeInputs(rows []*tuple) (arrays [][]byte, err error) {
 	codecs, values := pgtype.NewMap(), make([]pgtype.Text, len(rows))
 	for _, at := range g.inputAt {
 		for i, row := range rows {
-			values[i] = pgtype.Text{String: string(row.values[at]), Valid: row.kinds[at] == textValue}
+			isValid := row.kinds[at] == textValue && !isPlaceholder(row.values[at])
+			values[i] = pgtype.Text{String: string(row.values[at]), Valid: isValid}
 		}
 		array, err := codecs.Encode(pgtype.TextArrayOID, pgtype.TextFormatCode, values, nil)
 		if err != nil {

@@ -127,6 +127,7 @@ const (
 	backendKey = "backend"
 	pathKey    = "search path"
 	serverKey  = "server"
+	sieveKey   = "sieve"
 	sinkKey    = "sink"
 )
 

@@ -5,6 +5,8 @@ import (
 
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgproto3"
+
+	"github.com/sabot-stream/sabot/connectors"
 )
 
 // boundQuery is a query with its parameters, in text.
@@ -56,6 +58,16 @@ func (q boundQuery) start(ctx context.Context, conn *pgconn.PgConn, then string)
 	}
 	s.stop()
 	return nil, err
+}
+
+// limitRows replaces large values with placeholders, until the stream is stopped.
+func (s *rowStream) limitRows(limit connectors.RowLimit) {
+	sieve, stop := sieveOf(s.conn), s.stop
+	sieve.limit = limit
+	s.stop = func() bool {
+		sieve.limit = 0 // The connection's next user expects no placeholders.
+		return stop()
+	}
 }
 
 func (s *rowStream) receive() (pgproto3.BackendMessage, error) {

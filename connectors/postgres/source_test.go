@@ -29,6 +29,7 @@ type follower struct {
 	reader connectors.Reader
 	at     connectors.Position
 	most   int
+	limit  connectors.RowLimit
 }
 
 func follow(t *testing.T, s Source) *follower {
@@ -44,7 +45,8 @@ func follow(t *testing.T, s Source) *follower {
 }
 
 func (f *follower) env() connectors.Env {
-	return connectors.Env{Job: "test", Run: "run1", Log: slog.New(slog.NewTextHandler(io.Discard, nil))}
+	return connectors.Env{Job: "test", Run: "run1", RowLimit: f.limit,
+		Log: slog.New(slog.NewTextHandler(io.Discard, nil))}
 }
 
 func (f *follower) close() {

@@ -101,6 +101,8 @@ func (s *logStream) run(ctx context.Context) (err error) {
 		}
 	}
 	f.stream = conn
+	sieve := sieveOf(conn.PgConn)
+	sieve.limit, sieve.needs = f.tables[0].rowLimit, s.needs
 	defer func() { f.endStream(ctx, err) }()
 	// A context for each message would cost more than decoding it, so deadlines take its place.
 	defer context.AfterFunc(ctx, func() { _ = conn.Conn().SetReadDeadline(wall.Now()) })()

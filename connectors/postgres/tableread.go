@@ -35,6 +35,7 @@ type tableRead struct {
 	definition *definition // which the columns of a result must have
 	compared   []string    // as in tableUse
 	trust      []string
+	rowLimit   connectors.RowLimit // larger values become placeholders; see sieve
 
 	// patience is how long the read waits for DDL or a vacuum to end, beyond a first attempt.
 	patience time.Duration
@@ -44,7 +45,8 @@ type tableRead struct {
 }
 
 func (t *capture) reading() tableRead {
-	return tableRead{catalog: t.catalog, definition: t.at.Table, compared: t.at.Table.Key, trust: t.source.Trust}
+	return tableRead{catalog: t.catalog, definition: t.at.Table, compared: t.at.Table.Key, trust: t.source.Trust,
+		rowLimit: t.rowLimit}
 }
 
 // reading returns the read of a table that no feed follows.
@@ -154,6 +156,7 @@ func (s *readSession) start(ctx context.Context, db *pgconn.PgConn, t tableRead,
 		if rows, err = q.start(ctx, db, "rollback to read; release read"); err != nil {
 			return err
 		}
+		rows.limitRows(t.rowLimit)
 		return t.definition.checkFields(rows.fields)
 	})
 	if err != nil && rows != nil {

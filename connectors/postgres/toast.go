@@ -107,6 +107,9 @@ func (t *capture) hasValues(row *tuple, columns []string, values [][]byte) bool 
 		if at < 0 || row.kinds[at] == unchangedValue {
 			continue
 		}
+		if isPlaceholder(values[i]) { // Only its size is known.
+			return false
+		}
 		if (row.kinds[at] == nullValue) != (values[i] == nil) || !bytes.Equal(row.values[at], values[i]) {
 			return false
 		}
