@@ -90,7 +90,7 @@ func newFeed(req connectors.LogRequest) (*feed, []*logPosition, error) {
 			return nil, nil, err
 		}
 		t := newTable(captured)
-		t.at = p.Table
+		t.at, t.rowLimit = p.Table, req.RowLimit
 		f.links.limit = max(f.links.limit, t.copyConnections)
 		t.setColumns(p.Columns)
 		f.tables, logs = append(f.tables, t), append(logs, p.Log)

@@ -113,6 +113,14 @@ func (f *feed) apply(ctx context.Context, e server.Event) error {
 	case server.IsFraming(kind), slices.Contains(passiveEvents, kind),
 		e.Header.Flags&replication.LOG_EVENT_IGNORABLE_F != 0:
 		return nil
+	case e.TooLarge > 0 && f.last.XA:
+		f.hold(e)
+		return nil
+	case e.TooLarge > 0:
+		if err := f.skipStatement(e); err != nil || !f.last.Standalone {
+			return err
+		}
+		return f.commit(ctx)
 	case kind == replication.XA_PREPARE_LOG_EVENT:
 		isOnePhase := e.RawData[replication.EventHeaderSize] != 0
 		if err := f.prepareXA(ctx, isOnePhase); err != nil {

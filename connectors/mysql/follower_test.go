@@ -25,14 +25,15 @@ import (
 
 // follower is a model of the engine: it applies the chunks of a LogReader to tables in memory.
 type follower struct {
-	t       *testing.T
-	db      *session
-	maxRows int
-	tables  []*replica
-	mirror  *mysql.Database // if it is set, plan lists the tables
-	exclude []string        // columns
-	replans int
-	aside   map[string]string // the problems of tables that are not mirrored
+	t        *testing.T
+	db       *session
+	maxRows  int
+	rowLimit connectors.RowLimit
+	tables   []*replica
+	mirror   *mysql.Database // if it is set, plan lists the tables
+	exclude  []string        // columns
+	replans  int
+	aside    map[string]string // the problems of tables that are not mirrored
 
 	reader connectors.LogReader
 	log    strings.Builder // must not be read while the reader is open
@@ -140,6 +141,7 @@ func (f *follower) start() {
 		f.plan()
 	}
 	req := connectors.LogRequest{MaxRows: f.maxRows}
+	req.RowLimit = f.rowLimit
 	req.Log = slog.New(slog.NewTextHandler(io.MultiWriter(f.t.Output(), &f.log), nil))
 	for _, r := range f.tables {
 		if r.state == nil {

@@ -24,6 +24,9 @@ type savedCell struct {
 func (t *table) save(row []column.Cell) []byte {
 	cells := map[string]savedCell{}
 	for c, v := range row[:t.width] {
+		if t.writers[c].DiscardedBytes(v) > 0 {
+			continue // The row lacks the value, so it cannot be replayed.
+		}
 		cells[t.Schema.Field(c).Name] = savedCell{t.writers[c].Column, v.Null, v.Number, []byte(v.Text)}
 	}
 	return []byte(toJSON(cells))

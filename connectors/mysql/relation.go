@@ -9,6 +9,7 @@ import (
 	protocol "github.com/go-mysql-org/go-mysql/mysql"
 	"github.com/go-mysql-org/go-mysql/replication"
 
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/mysql/internal/column"
 	"github.com/sabot-stream/sabot/connectors/mysql/internal/server"
 )
@@ -21,6 +22,8 @@ type relation struct {
 	writers []*column.Writer // a row has a cell for each
 	keyAt   []int            // empty if the table has no key, or the reader does not need it
 	oldAt   []int            // the cells that the log must have for the old version of a row
+
+	rowLimit connectors.RowLimit
 
 	layout *column.Layout  // for which logged is valid
 	logged []column.Logged // by writer
@@ -98,13 +101,21 @@ func (r *relation) appendLogged(to []column.Cell, row []any) []column.Cell {
 	return to
 }
 
-// selectList returns the start of a query for the cells of rows.
+// selectList returns the start of a query for the cells of rows. The sizes of the columns that may
+// be too large follow the cells.
 func (r *relation) selectList() string {
 	expressions := []string{"1"} // for a job that reads no column
+	var sizes []string
 	for i, w := range r.writers {
-		expressions = append(expressions[:i], w.Select())
+		value := w.Select()
+		if r.isLimited(w) {
+			var size string
+			value, size = r.selectAdmitted(w)
+			sizes = append(sizes, size)
+		}
+		expressions = append(expressions[:i], value)
 	}
-	return "select " + strings.Join(expressions, ", ")
+	return "select " + strings.Join(append(expressions, sizes...), ", ")
 }
 
 // selectAll returns a query for the cells of all rows.
@@ -127,8 +138,16 @@ func (r *relation) checkFields(fields []*protocol.Field) error {
 
 // appendCopied converts a row of a query. The cells are valid until the query's next row.
 func (r *relation) appendCopied(to []column.Cell, values []protocol.FieldValue) []column.Cell {
+	sizes := values[len(r.writers):]
 	for c, w := range r.writers {
-		to = append(to, w.Copied(&values[c]))
+		cell := w.Copied(&values[c])
+		if r.isLimited(w) {
+			if cell.Null && sizes[0].Type != protocol.FieldValueTypeNull {
+				cell = column.Discarded(sizes[0].AsInt64()).Cell()
+			}
+			sizes = sizes[1:]
+		}
+		to = append(to, cell)
 	}
 	return to
 }

@@ -136,8 +136,16 @@ func (f *feed) decode(to target, m *mapping, e server.Event) (why string) {
 			return why
 		}
 	}
+	if e.TooLarge > 0 {
+		return f.req.RowLimit.Explain("an event with its rows", e.TooLarge)
+	}
 	if !e.DecodeRows() {
 		return "its rows in the log cannot be decoded"
+	}
+	for i := 0; e.HasDiscarded() && i < len(rows.Rows); i++ {
+		if why := to.whyUnidentified(to.relation, to.relation.appendLogged(nil, rows.Rows[i])); why != "" {
+			return why
+		}
 	}
 	return to.relation.skippedColumn(rows)
 }

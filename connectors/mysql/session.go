@@ -89,6 +89,7 @@ func (f *feed) run(ctx context.Context, logs []*logPosition) (err error) {
 		return err
 	}
 	defer f.binlog.Close()
+	f.binlog.Sieve = f.sieve()
 	defer f.wakeForProbes()()
 	for err == nil {
 		err = f.round(ctx)

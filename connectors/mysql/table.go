@@ -73,7 +73,7 @@ func (t *table) hasRepairs() bool { return len(t.at.Repairs) > 0 }
 
 // adopt prepares for the rows of a table that has all columns of Schema.
 func (t *table) adopt(c *server.Table) {
-	t.relation, t.stale, t.catalogAge = relation{catalog: c}, false, 0
+	t.relation, t.stale, t.catalogAge = relation{catalog: c, rowLimit: t.rowLimit}, false, 0
 	t.width = t.Schema.NumFields()
 	if t.width > 0 && t.numbersRows(c) && t.Schema.Field(t.width-1).Name == connectors.RowID {
 		t.width--
@@ -180,6 +180,11 @@ func (t *table) isKey(c int) bool { return !t.insertsOnly && slices.Contains(t.k
 
 // explain describes an error of the writer of column c.
 func (t *table) explain(c int, row []column.Cell, err error) (reason, remedy string) {
+	if errors.Is(err, column.ErrDiscarded) {
+		w := t.writers[c]
+		reason = t.rowLimit.ExplainValue(t.name.String(), w.Name, w.DiscardedBytes(row[c]))
+		return reason, connectors.LargeValueRemedy(t.keepsTable())
+	}
 	reason = describeMisfit(t.writers[c], t.Schema.Field(c).Type, row[c], err)
 	remedy = "correct the row in the table"
 	switch {

@@ -3,6 +3,7 @@ package mysql
 import (
 	"context"
 	"errors"
+	"slices"
 	"unicode/utf8"
 
 	"github.com/go-mysql-org/go-mysql/replication"
@@ -42,11 +43,15 @@ func (s tableSource) traceColumns(ctx context.Context, at connectors.Position) (
 		return nil, err
 	}
 	defer binlog.Close()
+	binlog.Sieve.Limit = connectors.LeastRowLimit
 	var traced []connectors.ColumnChange
 	for binlog.Offset.Before(end) {
 		e, err := binlog.Next()
 		if err != nil {
 			return nil, err
+		}
+		if e.TooLarge > 0 && !slices.Contains(passiveEvents, e.Header.EventType) { // It may be DDL.
+			return nil, nil
 		}
 		query, ok := e.Event.(*replication.QueryEvent)
 		if !ok {

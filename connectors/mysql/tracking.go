@@ -53,7 +53,7 @@ func (f *feed) track(t *table) {
 	for i, n := range a.nodes {
 		r, stored := &t.relation, t.storedColumns()
 		if i > 0 {
-			r = &relation{index: i, catalog: n.Table}
+			r = &relation{index: i, catalog: n.Table, rowLimit: t.rowLimit}
 			stored = r.read(n.columns...)
 			if n.isChild {
 				r.keyAt = r.read(n.Key...)

@@ -81,6 +81,9 @@ func (f *feed) advanceWave(ctx context.Context, t *table) error {
 		// One batch at a time, so that a long read does not keep the log waiting.
 		if b, ok := r.receive(); ok {
 			f.signal()
+			if err := t.checkIdentified(b); err != nil {
+				return err
+			}
 			if err := w.apply(ctx, r, b); err != nil || t.wave != w {
 				return err
 			}

@@ -38,11 +38,11 @@ type heldEvents struct {
 // hold keeps an event of the XA transaction that is being prepared.
 func (f *feed) hold(e server.Event) {
 	h := &f.preparing
-	if h.incomplete || f.heldBytes+h.bytes+len(e.RawData) > maxHeldBytes {
+	if h.incomplete || f.heldBytes+h.bytes+e.Bytes() > maxHeldBytes {
 		*h = heldEvents{incomplete: true}
 		return
 	}
-	h.events, h.bytes = append(h.events, e), h.bytes+len(e.RawData)
+	h.events, h.bytes = append(h.events, e), h.bytes+e.Bytes()
 }
 
 // prepareXA ends the transaction that has the rows of an XA transaction.
@@ -108,6 +108,10 @@ func (f *feed) replay(ctx context.Context, e server.Event) error {
 		case statement.RollbackToSavepoint:
 			return f.undo()
 		}
+	case *replication.GenericEvent:
+		if e.TooLarge > 0 && !slices.Contains(passiveEvents, e.Header.EventType) {
+			return f.skipStatement(e)
+		}
 	}
 	return nil
 }
@@ -129,6 +133,7 @@ func (f *feed) readAgain(ctx context.Context, p preparedXA) error {
 		return err
 	}
 	defer binlog.Close()
+	binlog.Sieve = f.sieve()
 	for inside := false; inside || binlog.Offset.Before(f.binlog.Offset); {
 		e, err := binlog.Next()
 		if err != nil {

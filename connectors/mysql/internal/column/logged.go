@@ -108,6 +108,8 @@ func (l *Logged) Cell(row []any) Cell {
 		return Cell{Null: true}
 	}
 	switch v := row[l.At].(type) {
+	case Discarded:
+		return v.Cell()
 	case int32:
 		return Cell{Number: uint64(v)}
 	case int64:

@@ -63,6 +63,9 @@ func (w *Writer) Append(to *batch.Builder, col int, v Cell) error {
 		to.AppendNull(col)
 		return nil
 	}
+	if w.DiscardedBytes(v) > 0 {
+		return ErrDiscarded
+	}
 	switch w.kind {
 	case integer, year, bits:
 		return w.appendInteger(to, col, v.Number)

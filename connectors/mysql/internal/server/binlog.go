@@ -32,6 +32,8 @@ type Binlog struct {
 	// Offset follows the last event that Next has returned, and any transactions that the server
 	// has skipped.
 	Offset Offset
+	// Sieve may be set between two events. The zero value discards the rows of all large events.
+	Sieve Sieve
 
 	conn      *Conn
 	in        *bufio.Reader
@@ -47,14 +49,27 @@ type Binlog struct {
 // Event is an event of the binlog. It stays valid when later ones are read.
 type Event struct {
 	*replication.BinlogEvent
+	// TooLarge is the size of an event whose content exceeds Sieve.Limit and has been discarded, or 0.
+	// Unless that is a row event, it has only its header.
+	TooLarge int64
+
 	body rowsBody
 }
+
+// Bytes returns the memory that the event holds before DecodeRows.
+func (e Event) Bytes() int { return max(len(e.RawData), len(e.body.data)) }
+
+// HasDiscarded reports whether the decoded rows have a value of type column.Discarded.
+func (e Event) HasDiscarded() bool { return len(e.body.discarded) > 0 }
 
 // rowsBody is the part of a row event whose decoding is deferred, because most tables are not
 // captured.
 type rowsBody struct {
 	data  []byte
 	start int
+
+	discarded []discardedValue
+	isMissing bool // the sieve has discarded all rows
 }
 
 // OpenBinlog requests all transactions that a set lacks, from the server with the given
@@ -129,7 +144,7 @@ func (a Address) openBinlog(ctx context.Context, id string, dump func(*Conn) err
 	b.parser.SetRenderJSONAsMySQLText(true)
 	b.parser.SetRowsEventDecodeFunc(func(e *replication.RowsEvent, data []byte) error {
 		start, err := e.DecodeHeader(data)
-		b.body = rowsBody{data, start}
+		b.body = rowsBody{data: data, start: start}
 		return err
 	})
 	return b, nil
@@ -181,11 +196,7 @@ func (b *Binlog) Wait(interrupt <-chan struct{}, deadline time.Time) bool {
 // Next returns the next event or heartbeat. It unpacks compressed transactions. A row event has no
 // rows until DecodeRows is called.
 func (b *Binlog) Next() (Event, error) {
-	raw, err := b.nextBytes()
-	if err != nil {
-		return Event{}, err
-	}
-	e, err := b.parse(raw)
+	e, err := b.nextEvent()
 	if err != nil {
 		return Event{}, err
 	}
@@ -201,39 +212,72 @@ func (b *Binlog) Next() (Event, error) {
 	return e, nil
 }
 
-// nextBytes returns the bytes of the next event, which is never a compressed transaction.
-func (b *Binlog) nextBytes() ([]byte, error) {
-	if b.payload == nil {
-		head, rest, err := b.readHead()
-		if err != nil {
-			return nil, err
-		}
-		b.remember(head)
-		if typeOf(head) != replication.TRANSACTION_PAYLOAD_EVENT {
-			return rest.appendTo(head)
-		}
-		if b.payload, err = openPayload(head, rest, b.checksums); err != nil {
-			return nil, b.undecodable(err)
-		}
+// nextEvent returns the next event, which is never a compressed transaction.
+func (b *Binlog) nextEvent() (Event, error) {
+	if b.payload != nil {
+		return b.nextUnpacked()
 	}
-	raw, isLast, err := b.payload.next()
+	head, rest, err := b.readHead()
 	if err != nil {
-		return nil, b.undecodable(err)
+		return Event{}, err
 	}
-	if isLast {
+	b.remember(head)
+	if typeOf(head) == replication.TRANSACTION_PAYLOAD_EVENT {
+		if b.payload, err = openPayload(head, rest, b.checksums); err != nil {
+			return Event{}, b.undecodable(err)
+		}
+		return b.nextUnpacked()
+	}
+	if sizeOf(head) < int64(len(head)) {
+		return Event{}, b.undecodable(nil)
+	}
+	e, err := b.read(incoming{head: head, rest: rest, size: sizeOf(head), hasChecksum: b.checksums})
+	if err != nil {
+		return Event{}, err
+	}
+	// If the event has filled its last packet, an empty one follows.
+	if _, err := rest.Read(make([]byte, 1)); err != io.EOF {
+		return Event{}, b.undecodable(err)
+	}
+	return e, nil
+}
+
+// nextUnpacked returns the next event of a compressed transaction. Only the last one has an offset.
+func (b *Binlog) nextUnpacked() (Event, error) {
+	in, err := b.payload.next()
+	if err != nil {
+		return Event{}, b.undecodable(err)
+	}
+	e, err := b.read(in)
+	if err != nil {
+		return Event{}, err
+	}
+	hasEnded, err := b.payload.hasEnded()
+	if err != nil {
+		return Event{}, b.undecodable(err)
+	}
+	e.Header.LogPos = 0
+	if hasEnded {
+		e.Header.LogPos = b.payload.end
 		b.payload.decoder.Close()
 		b.payload = nil
 	}
-	return raw, nil
+	return e, nil
 }
 
 // DecodeRows decodes the rows of a row event. It reports false if that fails, and drops the library's
 // error, which quotes the rows.
 func (e Event) DecodeRows() bool {
 	rows := e.Event.(*replication.RowsEvent)
-	if rows.Rows == nil && rows.DecodeData(e.body.start, e.body.data) != nil {
+	if rows.Rows != nil {
+		return true
+	}
+	if e.body.isMissing || rows.DecodeData(e.body.start, e.body.data) != nil {
 		rows.Rows = nil // a second source of the table must not take the first rows for all
 		return false
+	}
+	for _, d := range e.body.discarded {
+		rows.Rows[d.image][d.column] = d.bytes
 	}
 	return true
 }
@@ -272,6 +316,8 @@ const (
 
 func typeOf(event []byte) replication.EventType { return replication.EventType(event[typeAt]) }
 
+func sizeOf(event []byte) int64 { return int64(binary.LittleEndian.Uint32(event[sizeAt:])) }
+
 func (b *Binlog) parse(raw []byte) (e Event, err error) {
 	// The library may panic at a malformed event.
 	defer func() {
@@ -284,7 +330,7 @@ func (b *Binlog) parse(raw []byte) (e Event, err error) {
 	if err != nil {
 		return Event{}, b.undecodable(nil)
 	}
-	return Event{parsed, b.body}, nil
+	return Event{BinlogEvent: parsed, body: b.body}, nil
 }
 
 // undecodable returns an error of the connection as it is. It replaces any other, because the library's errors

@@ -9,7 +9,6 @@ import (
 	"hash"
 	"hash/crc32"
 	"io"
-	"slices"
 
 	"github.com/go-mysql-org/go-mysql/mysql"
 	"github.com/go-mysql-org/go-mysql/replication"
@@ -57,23 +56,6 @@ func (m *message) Read(b []byte) (int, error) {
 	return n, nil
 }
 
-// appendTo appends the rest of the message.
-func (m *message) appendTo(b []byte) ([]byte, error) {
-	for m.left > 0 || m.continues {
-		if m.left == 0 {
-			if err := m.nextPacket(); err != nil {
-				return nil, err
-			}
-		}
-		start := len(b)
-		b = slices.Grow(b, m.left)[:start+m.left]
-		if _, err := io.ReadFull(m, b[start:]); err != nil {
-			return nil, err
-		}
-	}
-	return b, nil
-}
-
 // payload unpacks a compressed transaction while it arrives. It holds one of its events at a time.
 type payload struct {
 	event    io.Reader // the rest of the outer event
@@ -101,7 +83,7 @@ func openPayload(head []byte, rest *message, hasChecksums bool) (*payload, error
 	if at++; at > len(head) {
 		return nil, errPayload
 	}
-	size := int64(binary.LittleEndian.Uint32(head[sizeAt:])) - int64(at)
+	size := sizeOf(head) - int64(at)
 	if hasChecksums {
 		size -= replication.BinlogChecksumLength
 	}
@@ -117,36 +99,28 @@ func openPayload(head []byte, rest *message, hasChecksums bool) (*payload, error
 	return p, nil
 }
 
-// next returns the next event as if it had not been compressed. Only the last one has an offset.
-func (p *payload) next() (event []byte, isLast bool, err error) {
-	le := binary.LittleEndian
+// next begins the next event. The caller must read its rest.
+func (p *payload) next() (incoming, error) {
 	header, err := p.unpacked.Peek(replication.EventHeaderSize)
 	if err != nil {
-		return nil, false, err
+		return incoming{}, err
 	}
-	size := le.Uint32(header[sizeAt:])
+	size := sizeOf(header)
 	if size < replication.EventHeaderSize {
-		return nil, false, errPayload
+		return incoming{}, errPayload
 	}
-	event = make([]byte, size, int(size)+replication.BinlogChecksumLength)
-	if _, err := io.ReadFull(p.unpacked, event); err != nil {
-		return nil, false, err
+	headSize := min(size, headBytes)
+	head := make([]byte, headSize, headSize+replication.BinlogChecksumLength)
+	_, err = io.ReadFull(p.unpacked, head)
+	return incoming{head: head, rest: p.unpacked, size: size}, err
+}
+
+// hasEnded reports whether the last event has been read, and then verifies the payload.
+func (p *payload) hasEnded() (bool, error) {
+	if _, err := p.unpacked.Peek(1); err != io.EOF {
+		return false, err
 	}
-	le.PutUint32(event[logPosAt:], 0)
-	if _, err := p.unpacked.Peek(1); err == io.EOF {
-		isLast = true
-		le.PutUint32(event[logPosAt:], p.end)
-		if err := p.verify(); err != nil {
-			return nil, false, err
-		}
-	} else if err != nil {
-		return nil, false, err
-	}
-	if p.hasChecksums { // the parser expects one on each event of the file
-		le.PutUint32(event[sizeAt:], size+replication.BinlogChecksumLength)
-		event = le.AppendUint32(event, crc32.ChecksumIEEE(event))
-	}
-	return event, isLast, nil
+	return true, p.verify()
 }
 
 // verify reads the end of the outer event, and checks its checksum.
