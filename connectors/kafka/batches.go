@@ -1,6 +1,7 @@
 package kafka
 
 import (
+	"bufio"
 	"cmp"
 	"encoding/binary"
 	"errors"
@@ -84,6 +85,7 @@ type record struct {
 	key, value []byte // nil: null
 	headers    []byte // still encoded; see eachHeader
 	nHeaders   int
+	tooLarge   int64 // the size of a record of which only offset and ms have been read; otherwise 0
 }
 
 // records iterates over fetched data. It skips aborted transactions and transaction markers, but
@@ -98,28 +100,11 @@ type records struct {
 	err        error // sticky, so that a later call cannot skip a corrupt batch
 
 	// The current batch.
-	batch header
-	body  fields
-	left  int
+	batch  header
+	body   fields
+	stream *bufio.Reader // takes the place of body if the batch is large; otherwise nil
+	left   int
 }
-
-// decompressor reuses one buffer, so each batch invalidates the previous batch.
-type decompressor struct {
-	kgo.Decompressor
-	buf []byte
-}
-
-func newDecompressor() *decompressor {
-	u := &decompressor{}
-	u.Decompressor = kgo.DefaultDecompressor(u)
-	return u
-}
-
-// GetDecompressBytes implements kgo.PoolDecompressBytes.
-func (u *decompressor) GetDecompressBytes([]byte, kgo.CompressionCodecType) []byte { return u.buf[:0] }
-
-// PutDecompressBytes implements kgo.PoolDecompressBytes.
-func (u *decompressor) PutDecompressBytes([]byte) {}
 
 func newRecords(data fetched, decompress *decompressor) *records {
 	aborted := slices.Clone(data.aborted)
@@ -168,7 +153,7 @@ func (r *records) begin(batch header) error {
 	if crc32.Checksum(batch[atAttributes:], castagnoli) != binary.BigEndian.Uint32(batch[atChecksum:]) {
 		return errCorrupt
 	}
-	r.batch, r.left = batch, 0
+	r.batch, r.left, r.stream = batch, 0, nil
 	attributes := batch.attributes()
 	// The broker lists where each aborted transaction starts. From there, all batches of that
 	// producer are aborted until its next marker.
@@ -187,11 +172,14 @@ func (r *records) begin(batch header) error {
 	}
 	body := []byte(batch[headerSize:])
 	if codec := attributes & compressionBits; codec != 0 {
-		var err error
-		if body, err = r.decompress.Decompress(body, kgo.CompressionCodecType(codec)); err != nil {
+		whole, stream, err := r.decompress.open(body, kgo.CompressionCodecType(codec))
+		if err != nil {
 			return fmt.Errorf("decompress a record batch: %w", err)
 		}
-		r.decompress.buf = body
+		body = whole
+		if stream != nil {
+			r.stream = bufio.NewReader(stream)
+		}
 	}
 	if batch.count() < 0 {
 		return errCorrupt
@@ -203,7 +191,17 @@ func (r *records) begin(batch header) error {
 // record decodes the next record of the current batch: length, attributes (a byte), timestamp and
 // offset relative to the batch, key, value and headers.
 func (r *records) record(rec *record) error {
-	f := fields{data: r.body.bytes()}
+	var f fields
+	var size int64
+	if r.stream == nil {
+		f.data = r.body.bytes()
+		size = int64(len(f.data))
+	} else {
+		var err error
+		if f.data, size, err = r.decompress.next(r.stream); err != nil {
+			return err
+		}
+	}
 	if r.body.bad || len(f.data) == 0 {
 		return errCorrupt
 	}
@@ -213,6 +211,11 @@ func (r *records) record(rec *record) error {
 		rec.ms = r.batch.maxTime()
 	}
 	rec.offset = r.batch.baseOffset() + f.number()
+	rec.tooLarge = 0
+	if !f.bad && !r.decompress.limit.Admits(0, size) {
+		*rec = record{offset: rec.offset, ms: rec.ms, tooLarge: size}
+		return nil
+	}
 	rec.key = f.bytes()
 	rec.value = f.bytes()
 	rec.nHeaders = int(f.number())

@@ -95,7 +95,7 @@ func TestRecordsMatchFranzGo(t *testing.T) {
 			want = append(want, describe(r.Offset, r.Timestamp.UnixMilli(), r.Key, r.Value, r.Headers))
 		}
 		data := fetched{from: offset, records: part.RecordBatches, aborted: part.AbortedTransactions}
-		records := newRecords(data, newDecompressor())
+		records := newRecords(data, newDecompressor(0))
 		var rec record
 		for {
 			ok, err := records.next(&rec)
@@ -132,7 +132,7 @@ func FuzzRecords(f *testing.F) {
 	f.Add(append(bytes.Clone(data), data[:30]...))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		seal(data)
-		records := newRecords(fetched{records: data}, newDecompressor())
+		records := newRecords(fetched{records: data}, newDecompressor(0))
 		var rec record
 		for range 1000 {
 			ok, err := records.next(&rec)
@@ -166,7 +166,7 @@ func BenchmarkRecords(b *testing.B) {
 	data := batch.AppendTo(nil)
 	seal(data)
 	b.Run("records", func(b *testing.B) {
-		decompress := newDecompressor()
+		decompress := newDecompressor(0)
 		var rec record
 		for b.Loop() {
 			records := newRecords(fetched{records: data}, decompress)
@@ -207,7 +207,7 @@ func TestCorruptBatchIsNeverSkipped(t *testing.T) {
 		}
 		data = append(data, encoded...)
 	}
-	records := newRecords(fetched{records: data}, newDecompressor())
+	records := newRecords(fetched{records: data}, newDecompressor(0))
 	for i, want := range []error{nil, errCorrupt, errCorrupt} {
 		if _, err := records.next(&record{}); !errors.Is(err, want) || records.at != 1 {
 			t.Errorf("call %d returns %v at offset %d, want %v at offset 1", i, err, records.at, want)

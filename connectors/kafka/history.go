@@ -104,14 +104,14 @@ func (f *fetcher) reread(ctx context.Context, broker int32, p *partition, w witn
 		return "is now the end of a transaction", nil
 	}
 	var r record
-	ok, err := newRecords(fetched{from: w.offset, epoch: -1, records: first}, newDecompressor()).next(&r)
+	ok, err := newRecords(fetched{from: w.offset, epoch: -1, records: first}, newDecompressor(connectors.LeastRowLimit)).next(&r)
 	switch {
 	case !ok || err != nil || r.offset != w.offset:
 		return "", nil
 	case r.ms != w.millis:
 		text := func(millis int64) string { return time.UnixMilli(millis).UTC().Format(time.RFC3339Nano) }
 		return fmt.Sprintf("had the timestamp %s, and now has %s", text(w.millis), text(r.ms)), nil
-	case w != witnessOf(&r):
+	case r.tooLarge == 0 && w != witnessOf(&r):
 		return "now has another key or value", nil
 	}
 	return "", nil

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/dustin/go-humanize"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/connectors"
@@ -43,6 +44,8 @@ type reader struct {
 	// To digest only one record per batch, the reader keeps the newest while its buffer is valid.
 	newer    record
 	hasNewer bool
+
+	hasDiscarded bool // the previous record was too large
 }
 
 // Notify implements connectors.Notifier.
@@ -77,11 +80,14 @@ func (r *reader) Read(ctx context.Context) (connectors.Chunk, error) {
 		if !ok {
 			break
 		}
+		if r.current.tooLarge > 0 {
+			chunk.Bad = append(chunk.Bad, r.rejectLarge())
+			continue
+		}
 		value, err := r.unpack.Next(r.build, decode)
 		rows = r.build.Len()
 		if bad := formats.AsBad(err); bad != nil {
-			where := fmt.Sprintf("partition %d, offset %d", r.partition.number, r.current.offset)
-			chunk.Bad = append(chunk.Bad, r.unpack.Reject(bad, value, where, r.current.metadata()))
+			chunk.Bad = append(chunk.Bad, r.unpack.Reject(bad, value, r.where(), r.current.metadata()))
 			raw += len(value)
 		} else if err != nil {
 			return connectors.Chunk{}, r.wrap(err)
@@ -116,7 +122,25 @@ func (r *reader) Read(ctx context.Context) (connectors.Chunk, error) {
 	return chunk, nil
 }
 
-// next makes sure that the unpacker has a row, or returns false if no record is queued.
+func (r *reader) where() string {
+	return fmt.Sprintf("partition %d, offset %d", r.partition.number, r.current.offset)
+}
+
+// rejectLarge returns the dead letter of the current record, whose content has been discarded, and passes it.
+func (r *reader) rejectLarge() connectors.BadRecord {
+	r.advance()
+	r.hasDiscarded = true
+	return connectors.BadRecord{
+		Position: r.where(),
+		Reason: fmt.Sprintf("the message takes %s to read, but the memory limit allows only %s",
+			humanize.IBytes(uint64(r.current.tooLarge)), humanize.IBytes(uint64(r.decompress.limit))),
+		Remedy:     "send smaller messages, or raise --memory",
+		Incomplete: "the message was too large to keep",
+	}
+}
+
+// next makes sure that the unpacker has a row or that the current record is too large. It returns false if no
+// record is queued.
 func (r *reader) next() (bool, error) {
 	for !r.unpack.More() {
 		if r.records == nil {
@@ -130,11 +154,14 @@ func (r *reader) next() (bool, error) {
 		if err != nil {
 			return false, err
 		}
-		if ok {
+		if ok && r.current.tooLarge == 0 {
 			r.newer, r.hasNewer = r.current, true
 		}
-		if r.records.left == 0 { // the next batch overwrites the buffer
+		if r.records.left == 0 || r.records.stream != nil { // the next record overwrites the buffer
 			r.updateWitness()
+		}
+		if ok && r.current.tooLarge > 0 {
+			return true, nil
 		}
 		if ok && (r.current.value != nil || !r.skipNull) {
 			// After a gap, the earlier epoch may not reach this offset, and a partly read record has
@@ -142,6 +169,9 @@ func (r *reader) next() (bool, error) {
 			if r.decode.afterGap = r.current.offset != r.offset.Load(); r.decode.afterGap {
 				r.epoch, r.taken = r.records.epoch, 0
 			}
+			// The discarded record may have been the delete that a tombstone otherwise only repeats.
+			r.decode.afterGap = r.decode.afterGap || r.hasDiscarded
+			r.hasDiscarded = false
 			r.unpack.Reset(r.current.value, r.taken)
 		}
 		if !r.unpack.More() {

@@ -379,7 +379,7 @@ func (s Source) Open(ctx context.Context, req connectors.OpenRequest) (connector
 		now:        req.Now,
 		schema:     req.Schema,
 		build:      batch.NewBuilder(req.Schema),
-		decompress: newDecompressor(),
+		decompress: newDecompressor(req.RowLimit),
 		maxRows:    cmp.Or(req.MaxRows, defaultRows),
 		pace:       req.Pace,
 		skipNull:   s.SkipTombstones,
@@ -447,7 +447,8 @@ func (s Source) Redecode(ctx context.Context, req connectors.OpenRequest) (
 		if value == nil && s.SkipTombstones {
 			return nil
 		}
-		return d.append(ctx, to, &record{m.Offset, m.Millis, m.Key, value, m.Headers, m.Count})
+		return d.append(ctx, to, &record{offset: m.Offset, ms: m.Millis, key: m.Key, value: value,
+			headers: m.Headers, nHeaders: m.Count})
 	}), err
 }
 

@@ -196,7 +196,7 @@ func TestHeavyImports(t *testing.T) {
 		"github.com/apache/arrow-go/v18/parquet": {"connectors/file", "internal/testutil/oracle", "test/", "examples/", "bench/cmd/moreflights",
 			"internal/codec/parquet", "connectors/iceberg", "internal/testutil/deal"},
 		"github.com/klauspost/compress": {"formats/avro", "objstate/segment", "formats/compression", "connectors/file",
-			"connectors/mysql", "internal/codec/parquet", "checkpoint"},
+			"connectors/kafka", "connectors/mysql", "internal/codec/parquet", "checkpoint"},
 		"google.golang.org/protobuf": {"formats/protobuf", "checkpoint", "internal/edit", "internal/coord",
 			"internal/worker/compaction", "internal/worker", "internal/control", "internal/control/savepoint", "test/engine/sim",
 			"internal/node/fanout", "internal/startup", "internal/testutil/runtest", "cmd/sabot", "connectors/kinesis"},
