@@ -45,6 +45,8 @@ type Topic struct {
 	// instead of null. A generated Avro schema has only valid names, and a decimal for a uint64 instead of
 	// the long that running jobs have registered.
 	Lossless bool
+	// RowLimit bounds the blocks of a container file.
+	RowLimit connectors.RowLimit
 }
 
 // TypeColumn is a string column that receives the full name of a message's Avro record or Protobuf

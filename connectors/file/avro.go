@@ -89,7 +89,7 @@ func (s Source) avroIdentities(ctx context.Context, files []connectors.Split) (d
 
 // avroTopic describes the records of Avro files to their format.
 func avroTopic(declared *arrow.Schema, req connectors.OpenRequest) formats.Topic {
-	t := formats.Topic{Columns: declared, Described: req.Described}
+	t := formats.Topic{Columns: declared, Described: req.Described, RowLimit: req.RowLimit}
 	if declared != nil && req.Described != nil { // with a declared schema, extra fields are not reported
 		t.Described = connectors.KeepAnnotations(arrow.NewSchema(nil, nil), req.Described)
 	}

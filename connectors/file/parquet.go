@@ -3,6 +3,7 @@ package file
 import (
 	"context"
 	"fmt"
+	"math"
 	"slices"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -53,6 +54,7 @@ func openParquet(
 	first, end := f.RowsBefore(from), f.RowsBefore(to)
 	row = max(row, first)
 	o := parquet.ScanOptions{StartRow: row, MaxRows: req.MaxRows, Remote: remoteFileOf(in)}
+	o.MaxPageBytes = req.RowLimit.BlockBytes(math.MaxInt32)
 	o.OmitGroups = f.NumRowGroups() - to
 	o.Dictionaries = req.Dictionaries && req.Predicate == nil
 	var floors parquet.TimeFloors

@@ -30,7 +30,7 @@ const (
 	maxBlockBytes  = 128 << 20 // both before and after decompression
 )
 
-var errBlockTooLarge = fmt.Errorf("the block is larger than %d MiB", maxBlockBytes>>20)
+var errBlockTooLarge = errors.New("the block is too large")
 
 func damaged(format string, args ...any) error {
 	return base.WithKind(base.Invalid, fmt.Errorf(format, args...))
@@ -46,6 +46,7 @@ type container struct {
 	next   int64         // offset of the next block
 	in     *bufio.Reader // positioned at next
 
+	maxBlock   int // in bytes; a low memory limit lowers it from maxBlockBytes
 	raw, plain []byte
 	flate      io.ReadCloser
 	zstd       *zstd.Decoder
@@ -70,6 +71,7 @@ func openContainer(file *io.SectionReader) (*container, error) {
 		if in.err == nil {
 			s, err := parse(meta["avro.schema"])
 			c := &container{file: file, schema: s, codec: meta["avro.codec"], sync: sync, next: int64(in.at)}
+			c.maxBlock = maxBlockBytes
 			c.saved, _ = json.Marshal(meta["avro.schema"]) // a string cannot fail
 			return c, base.WithKind(base.Invalid, err)
 		}
@@ -111,7 +113,7 @@ func (c *container) block() (records int64, data []byte, err error) {
 		return 0, nil, damaged("the file is truncated or damaged in the block at byte %d", start)
 	}
 	c.next += int64(in.at) + size + syncSize
-	if size > maxBlockBytes {
+	if size > int64(c.maxBlock) {
 		c.raw = append(c.raw[:0], head...)
 		return records, nil, cmp.Or(c.seek(c.next), errBlockTooLarge)
 	}
@@ -177,7 +179,7 @@ func (c *container) inflate(block []byte, open func(io.Reader) (io.Reader, error
 				return err
 			}
 		}
-		more, err := io.CopyN(io.Discard, r, int64(maxBlockBytes+1-len(c.plain)))
+		more, err := io.CopyN(io.Discard, r, int64(c.maxBlock+1-len(c.plain)))
 		if err != io.EOF {
 			return cmp.Or(err, errBlockTooLarge)
 		}
@@ -185,14 +187,14 @@ func (c *container) inflate(block []byte, open func(io.Reader) (io.Reader, error
 			return nil
 		}
 		size := len(c.plain) + int(more)
-		c.plain = make([]byte, 0, min(size+size/4, maxBlockBytes))
+		c.plain = make([]byte, 0, min(size+size/4, c.maxBlock))
 	}
 }
 
 // snappy decodes a block that ends with the CRC-32 of its content.
 func (c *container) snappy(block []byte) (_ []byte, err error) {
 	body := block[:max(0, len(block)-crc32.Size)]
-	if size, err := s2.DecodedLen(body); err != nil || size > maxBlockBytes {
+	if size, err := s2.DecodedLen(body); err != nil || size > c.maxBlock {
 		return nil, cmp.Or(err, errBlockTooLarge)
 	}
 	c.plain, err = s2.Decode(c.plain[:cap(c.plain)], body)

@@ -78,6 +78,7 @@ func (f Files) NewReader(file *io.SectionReader, t formats.Topic, columns *arrow
 	if err != nil {
 		return nil, err
 	}
+	c.maxBlock = int(t.RowLimit.BlockBytes(maxBlockBytes))
 	resolver := newResolver(t)
 	resolver.expected, resolver.inFiles = schemas.RecordedType(t, filesSubject), true
 	isKnown := func(name string) bool {
@@ -188,7 +189,12 @@ func (r *fileReader) readBlock() error {
 	r.size, r.data = size, data
 	switch {
 	case err != nil:
-		r.rejectRest(r.raw, err.Error())
+		reason := fmt.Sprintf("the block is larger than %d MiB", r.maxBlock>>20)
+		if r.maxBlock < maxBlockBytes {
+			reason += ": write smaller blocks, or raise --memory"
+		}
+		r.resume = 0 // An earlier process may have had more memory.
+		r.rejectRest(r.raw, reason)
 	case r.schema.empty && size > maxEmptyRecords:
 		r.rejectRest(r.raw, "the block has too many empty records")
 	default:

@@ -36,6 +36,8 @@ type rowGroup struct {
 	at        int64   // rows read so far
 	step      int64   // size of the next batch
 	selection []int32 // filter result for the last batch
+
+	limitsPages bool // a column is larger than ScanOptions.MaxPageBytes, so one of its pages may be
 }
 
 // Row groups up to unbufferedBytes are read at once. Larger groups get a buffer per column.
@@ -62,6 +64,10 @@ func (g *rowGroup) open() error {
 	// A page may be as large as its column, since a single value may be.
 	g.file.props.MaxCompressedPageSize = min(math.MaxInt32, max(parquet.DefaultMaxCompressedPageSize, largest))
 	g.file.props.MaxUncompressedPageSize = min(math.MaxInt32, max(parquet.DefaultMaxUncompressedPageSize, largest))
+	if limit := g.opts.MaxPageBytes; limit > 0 && limit < largest {
+		g.file.props.MaxCompressedPageSize, g.file.props.MaxUncompressedPageSize = limit, limit
+		g.limitsPages = true
+	}
 	if err := g.openColumns(); err != nil {
 		return err
 	}

@@ -23,6 +23,7 @@ type ScanOptions struct {
 	OmitGroups   int        // number of row groups to leave unread at the end
 	MaxRows      int        // per batch; defaults to 8192
 	Pace         func() int // if not nil, a further limit on the rows of the next batch
+	MaxPageBytes int64      // a larger page is an error; 0 means no limit
 	Dictionaries bool       // string columns may be returned dictionary-encoded
 
 	// Remote, if set, is the file behind the Input. The scan plans its column chunks there, until
@@ -104,6 +105,10 @@ func (s *Scanner) Next() (rec arrow.RecordBatch, selection []int32, err error) {
 		}
 		if err != nil {
 			err = fmt.Errorf("read %s, row group %d: %w", s.file.name, s.index, arrowcheck.UnexpectedEOF(err))
+			if s.group.limitsPages {
+				err = fmt.Errorf("%w; the memory limit allows pages of up to %d MiB, so write smaller pages and "+
+					"values, or raise --memory", err, s.opts.MaxPageBytes>>20)
+			}
 			if base.KindOf(err) != base.Corrupt {
 				err = base.WithKind(base.Invalid, err)
 			}
