@@ -92,7 +92,7 @@ func (f *feed) checkHistory(ctx context.Context) error {
 		return f.loseHistory(fmt.Sprintf("the job has read the transactions %s, but the server has %s", read, executed))
 	}
 	if witness := f.log.Witness; f.log.Server == f.settings.ID && witness.Events > 0 {
-		if differs, err := f.tables[0].address.Contradicts(ctx, f.conn, f.settings.ID, witness); err != nil {
+		if differs, err := f.tables[0].address.Contradicts(ctx, f.conn, f.settings.ID, witness, f.gtids); err != nil {
 			return err
 		} else if differs {
 			return f.loseHistory(fmt.Sprintf("%s no longer has the transaction that the job has read at byte %d",

@@ -290,6 +290,31 @@ func TestPurgedLog(t *testing.T) {
 	})
 }
 
+// After a reset, the GTIDs overtake the position again, and a purge removes the file of the witness.
+func TestResetIsNoticedAfterAPurge(t *testing.T) {
+	onBoth(t, func(t *testing.T, db *session) {
+		reset := func() {
+			if _, err := db.Try("reset master"); err != nil { // MySQL 8.4 has renamed it
+				db.Exec("reset binary logs and gtids")
+			}
+		}
+		db.Exec("create table t (id int primary key)")
+		reset()
+		f := follow(t, db, mysql.Source{}, "t")
+		f.expect()
+		db.Exec("insert into t values (1)", "insert into t values (2)", "insert into t values (3)")
+		f.expect()
+
+		reset()
+		db.Exec("delete from t where id = 1")
+		purge(t, db)
+		db.Exec("insert into t values (4)", "insert into t values (5)", "insert into t values (6)")
+		f.stops("no longer has the transaction", "--resnapshot t")
+		f.resnapshot()
+		f.expect()
+	})
+}
+
 // A table that joins later is copied while the others advance. One that has missed changes is
 // copied again.
 func TestTablesJoinAndLeave(t *testing.T) {

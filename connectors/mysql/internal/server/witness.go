@@ -68,8 +68,8 @@ func (b *Binlog) Witness() Witness {
 }
 
 // Contradicts reports whether the binlog of the server with the given Settings.ID differs from a
-// witness that it has provided. Conn leads to that server.
-func (a Address) Contradicts(ctx context.Context, conn *Conn, id string, w Witness) (bool, error) {
+// witness that it has provided. Conn leads to that server, and read has the transactions up to the witness.
+func (a Address) Contradicts(ctx context.Context, conn *Conn, id string, w Witness, read GTIDs) (bool, error) {
 	files, err := conn.rows("show binary logs")
 	if err != nil || len(files) == 0 {
 		return false, err
@@ -79,7 +79,12 @@ func (a Address) Contradicts(ctx context.Context, conn *Conn, id string, w Witne
 	if i < 0 { // it has been purged, unless the numbers have started over
 		oldest := Offset{File: files[0][0]}
 		isRenamed := strings.TrimRight(w.File, "0123456789") != strings.TrimRight(oldest.File, "0123456789")
-		return !isRenamed && !w.Before(oldest), nil
+		if !isRenamed && !w.Before(oldest) {
+			return true, nil
+		}
+		// If a later file still has one of these GTIDs, the server has assigned it again.
+		purged, err := conn.Purged()
+		return err == nil && !purged.Contains(read), err
 	}
 	if !w.Before(parseOffset(files[i][0], files[i][1])) {
 		return true, nil
