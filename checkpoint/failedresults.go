@@ -171,9 +171,14 @@ func RebuildCaution(r *pb.Result) string {
 	return " A sink that appends then gets those rows a second time, unless you give it another destination."
 }
 
-// FailureReason returns the first line of the error of a failed result, and "" for any other.
+// FailureReason returns the first line of the error of a failed result, and "" for any other. If that line
+// introduces a paragraph, such as the SQL that fixes the error, it includes the paragraph.
 func FailureReason(r *pb.Result) string {
-	reason, _, _ := strings.Cut(r.Failure.GetError(), "\n")
+	reason, rest, _ := strings.Cut(r.Failure.GetError(), "\n")
+	if strings.HasSuffix(reason, ":") {
+		paragraph, _, _ := strings.Cut(strings.TrimSpace(rest), "\n\n")
+		reason += " " + strings.ReplaceAll(paragraph, "\n", " ")
+	}
 	return reason
 }
 
