@@ -15,7 +15,7 @@ const (
 	// followed by a failback must not be delayed.
 	promptCopies  = 3
 	firstCopyWait = 15 * time.Second
-	// unfinishedCopyWeight is what a loss counts if it interrupts the copy after the last one. That copy may then be its
+	// unfinishedCopyWeight is the weight of a loss that interrupts the previous loss's copy. That copy may then be its
 	// cause, as when it outlasts the log's retention, and may have taken hours.
 	unfinishedCopyWeight = 4
 )

@@ -221,8 +221,8 @@ func (a *analysis) checkEdit(d edit.Decision) error {
 	return nil
 }
 
-// blameDatabase turns the refusal of an edit that nobody has made into rejections. The job has
-// planned some results anew, because their database has changed, and they cannot follow that.
+// blameDatabase turns a refused edit into rejections if the script is unchanged. The job has
+// then replanned some results after a migration, and their state does not fit the new plan.
 func (a *analysis) blameDatabase(d edit.Decision, refusal error) error {
 	stored, in := a.facts.Stored, a.intent
 	isRequested := in.clients.applied != nil || in.repairs.applied != nil || in.asksForSnapshot() || in.Rebuild != nil

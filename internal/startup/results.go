@@ -69,7 +69,7 @@ func (a *analysis) recordFailures(failed []*pb.Result) {
 	}
 }
 
-// recordIncidents notes in the first manifest what the start does although nobody has asked for it.
+// recordIncidents notes in the first manifest the unasked copies and the failed results of a start.
 func (a *analysis) recordIncidents() {
 	if a.resumed == nil {
 		return

@@ -234,7 +234,7 @@ func (a *analysis) unboundResults() (failed []*pb.Result) {
 	return failed
 }
 
-// migrationBehind returns a clause about the migration for which the start plans a result anew, or "".
+// migrationBehind returns a clause about the migration that makes the start replan a result, or "".
 func (a *analysis) migrationBehind(stored *plan.Plan, result *plan.Node) string {
 	for _, r := range a.intent.remedied {
 		if slices.Contains(resultsFailedBy(stored, a.facts.Last.Manifest, r), result) {

@@ -29,7 +29,7 @@ import (
 
 var yearSeed = flag.Uint64("year-seed", 1, "seed of the migrations in TestAYearInProduction")
 
-// One process with the job of sabot init meets the faults of a year, and nobody helps it. It never
+// One process with the job of sabot init meets the faults of a year, without an operator. It never
 // exits, and keeps answering. In the end, its views and its sink equal the database's own answers.
 func TestAYearInProduction(t *testing.T) {
 	y := newYear(t)
