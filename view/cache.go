@@ -54,7 +54,7 @@ type cachedJob struct {
 
 	latest    *commit // never nil
 	confirmed request // the last one that has found no newer commit
-	failure   failureCheck
+	stall     stallCheck
 
 	isPolled bool
 	lastRead time.Time // by Recent
@@ -247,62 +247,62 @@ func (v *View) forgetGarbage(old, next *pb.Manifest) {
 	}
 }
 
-// A check for a failure is valid for failureLifetime. After failureRenewal, the next poll repeats it,
+// A check for a stall is valid for stallLifetime. After stallRenewal, the next poll repeats it,
 // so that no reader has to wait for it.
 const (
-	failureLifetime = 5 * time.Second
-	failureRenewal  = 4 * time.Second
+	stallLifetime = 5 * time.Second
+	stallRenewal  = 4 * time.Second
 )
 
-// failureCheck is a result of View.Failure.
-type failureCheck struct {
+// stallCheck is a result of View.Stall.
+type stallCheck struct {
 	of       *pb.Manifest // nil: there is none
 	began    time.Time
 	renewing bool
-	cause    string
+	result   Stall
 }
 
 // answersFor reports whether nothing in a manifest suggests another result.
-func (f failureCheck) answersFor(manifest *pb.Manifest) bool {
+func (f stallCheck) answersFor(manifest *pb.Manifest) bool {
 	switch {
 	case f.of == nil:
 		return false
-	case f.cause != "": // any commit may be the recovery
+	case f.result.Failure != "": // any commit may be the recovery
 		return manifest.Nonce == f.of.Nonce
 	}
 	return manifest.Run == f.of.Run && manifest.Term == f.of.Term && manifest.FailingSinceUs == f.of.FailingSinceUs
 }
 
-// KnownFailure is like Failure, but reports false rather than send a request.
-func (c *Cache) KnownFailure(v *View) (cause string, ok bool) {
+// KnownStall is like Stall, but reports false rather than send a request.
+func (c *Cache) KnownStall(v *View) (stall Stall, ok bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	j := c.jobs[v.Manifest().Job]
-	if j == nil || !j.failure.answersFor(v.Manifest()) || ageOf(j.failure.began) >= failureLifetime {
-		return "", false
+	if j == nil || !j.stall.answersFor(v.Manifest()) || ageOf(j.stall.began) >= stallLifetime {
+		return Stall{}, false
 	}
-	return j.failure.cause, true
+	return j.stall.result, true
 }
 
-// Failure is like View.Failure for a view of the cache, but its result may be up to five seconds old.
+// Stall is like View.Stall for a view of the cache, but its result may be up to five seconds old.
 // It asks sooner if the view's manifest shows that the job has failed or restarted, or has committed
 // after a failure.
-func (c *Cache) Failure(ctx context.Context, v *View) (string, error) {
-	if cause, ok := c.KnownFailure(v); ok {
-		return cause, nil
+func (c *Cache) Stall(ctx context.Context, v *View) (Stall, error) {
+	if stall, ok := c.KnownStall(v); ok {
+		return stall, nil
 	}
-	return c.checkFailure(ctx, v)
+	return c.checkStall(ctx, v)
 }
 
-func (c *Cache) checkFailure(ctx context.Context, v *View) (string, error) {
+func (c *Cache) checkStall(ctx context.Context, v *View) (Stall, error) {
 	j, _ := c.enter(v.Manifest().Job)
 	defer c.leave(j)
 	began := clock.Real().Now()
-	cause, err := v.Failure(ctx)
+	stall, err := v.Stall(ctx)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if err == nil && !began.Before(j.failure.began) {
-		j.failure = failureCheck{of: v.Manifest(), began: began, cause: cause}
+	if err == nil && !began.Before(j.stall.began) {
+		j.stall = stallCheck{of: v.Manifest(), began: began, result: stall}
 	}
-	return cause, err
+	return stall, err
 }

@@ -76,14 +76,22 @@ func (f Freshness) Of(m *Materialized) Freshness {
 	return f
 }
 
-// Failure returns only the Error of Freshness, which saves a request.
-func (v *View) Failure(ctx context.Context) (string, error) {
+// Stall says why the views of a job do not advance. Its texts have no secrets. The zero value means
+// that the job reports no such reason.
+type Stall struct {
+	Failure string // as Freshness.Error
+	Outage  string // the source or sink for which a running job waits, and the last error from it
+}
+
+// Stall returns why the view's job does not advance. It sends the same requests as Freshness.
+func (v *View) Stall(ctx context.Context) (Stall, error) {
 	s := v.current()
 	if s.pin != nil {
-		return "", nil
+		return Stall{}, nil
 	}
-	report, err := health.Log{Store: v.store}.Report(ctx, s.manifest)
-	return errorOf(s.manifest, report.Failure), err
+	job, err := health.Log{Store: v.store}.Freshness(ctx, s.manifest)
+	outage := checkpoint.CauseForReaders(s.manifest, job.Outage)
+	return Stall{Failure: errorOf(s.manifest, job.Failure), Outage: outage}, err
 }
 
 // ClockWarning explains how a clock that was ahead affects the job's results, and how to repair

@@ -181,7 +181,7 @@ func (c *Cache) awaitPoll(j *cachedJob, last time.Time) bool {
 		if wait <= 0 {
 			isRead := ageOf(j.lastRead) < pollLinger && j.latest.view != nil
 			if isRead {
-				c.renewFailure(j)
+				c.renewStall(j)
 			}
 			j.isPolled = isRead || j.waiting > 0
 			return j.isPolled
@@ -193,17 +193,17 @@ func (c *Cache) awaitPoll(j *cachedJob, last time.Time) bool {
 	return false
 }
 
-// renewFailure repeats a check for a failure that is about to expire. It requires the lock.
-func (c *Cache) renewFailure(j *cachedJob) {
-	if j.failure.of == nil || j.failure.renewing || ageOf(j.failure.began) < failureRenewal {
+// renewStall repeats a check for a stall that is about to expire. It requires the lock.
+func (c *Cache) renewStall(j *cachedJob) {
+	if j.stall.of == nil || j.stall.renewing || ageOf(j.stall.began) < stallRenewal {
 		return
 	}
-	j.failure.renewing = true
+	j.stall.renewing = true
 	v := j.latest.view
 	c.running.Go(func() {
 		ctx, cancel := context.WithTimeout(c.life, pollTimeout)
 		defer cancel()
-		_, _ = c.checkFailure(ctx, v) // After an error, the check expires, and a reader repeats it.
+		_, _ = c.checkStall(ctx, v) // After an error, the check expires, and a reader repeats it.
 	})
 }
 

@@ -33,6 +33,9 @@ type Freshness struct {
 	// Lag is the age of the oldest input that the views may lack. It is 0 if the job keeps up or has
 	// finished, and negative if it is unknown.
 	Lag time.Duration
+	// Outage names the source or sink for which a running job waits, with the last error from it. It
+	// is empty until the job has fallen behind.
+	Outage string
 }
 
 // Freshness combines a manifest with the job's stored failures, its lease and its pulse.
@@ -57,7 +60,11 @@ func (l Log) Freshness(ctx context.Context, manifest *pb.Manifest) (Freshness, e
 	default:
 		f.State = l.activity(manifest, *leader, p)
 	}
-	f.Lag = lagOf(manifest, f.State, p, l.Store.Clock.Now())
+	now := l.Store.Clock.Now()
+	f.Lag = lagOf(manifest, f.State, p, now)
+	if f.State == Running && p.Term == manifest.Term && p.isRecent(now) {
+		f.Outage = p.Outage
+	}
 	return f, nil
 }
 

@@ -174,6 +174,33 @@ func TestFreshness(t *testing.T) {
 			j.setSplit("a", -1, -1)
 			j.after(20*time.Second, Running, 20*time.Second, pollInterval)
 		},
+		"readers learn of an outage while it holds the views back": func(j *monitoredJob) {
+			wantOutage := func(after time.Duration, want string) {
+				j.Helper()
+				time.Sleep(after)
+				if f, err := j.log.Freshness(j.Context(), j.status.Manifest); err != nil || f.Outage != want {
+					j.Fatalf("got %+v, %v; want the outage %q", f, err, want)
+				}
+			}
+			setOutages := func(outages ...*pb.Outage) {
+				j.change(func(s *coord.Status) {
+					s.Workers = []coord.WorkerStatus{{Load: &pb.Load{Outages: outages}}}
+				})
+			}
+			sink := &pb.Outage{Name: "copies", Error: "timeout", Us: time.Minute.Microseconds()}
+			source := &pb.Outage{Name: "orders", Error: "refused", Us: time.Hour.Microseconds()}
+			setOutages(sink)
+			wantOutage(time.Minute, "")
+			setOutages(sink, source)
+			j.setSplit("a", -1, -1)
+			wantOutage(j.status.Interval+tolerance+2*pollInterval, `"orders": refused`)
+			setOutages()
+			wantOutage(pollInterval, "")
+			setOutages(source)
+			wantOutage(pollInterval, `"orders": refused`)
+			j.kill()
+			wantOutage(pulse{}.lifetime(), "")
+		},
 		"rows are read but not committed": func(j *monitoredJob) {
 			j.after(time.Minute, Running, 0, 0)
 			j.change(func(s *coord.Status) { s.Uncommitted = true })

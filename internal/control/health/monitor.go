@@ -66,7 +66,7 @@ func (m *Monitor) Run(ctx context.Context, log Log, status func() coord.Status) 
 		m.observe(s, now)
 		m.flush(ctx, log, now)
 		m.mu.Lock()
-		m.pulser.observe(ctx, log, s, m.Invocation, now)
+		m.pulser.observe(ctx, log, s, m.longestOutage(now), m.Invocation, now)
 		m.mu.Unlock()
 	}
 }
@@ -115,6 +115,20 @@ func (m *Monitor) flush(ctx context.Context, log Log, before time.Time) {
 			delete(m.outages, subject)
 		}
 	}
+}
+
+// longestOutage describes the longest outage that the poll at the given time has seen, or returns "".
+func (m *Monitor) longestOutage(now time.Time) string {
+	var longest *pb.Incident
+	for _, x := range m.outages {
+		if x.LastUs == now.UnixMicro() && (longest == nil || x.FirstUs < longest.FirstUs) {
+			longest = x
+		}
+	}
+	if longest == nil {
+		return ""
+	}
+	return longest.Subject + ": " + longest.Text
 }
 
 func (m *Monitor) observe(s coord.Status, now time.Time) {

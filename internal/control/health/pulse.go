@@ -39,6 +39,8 @@ type pulse struct {
 	KeepsUp    bool `json:"keeps_up,omitempty"`
 	Ended      bool `json:"ended,omitempty"`      // its process no longer runs the job
 	Invocation bool `json:"invocation,omitempty"` // a schedule will probably start the next process
+	// Outage is as in Freshness.
+	Outage string `json:"outage,omitempty"`
 	// EveryUs is the interval of that schedule. 0: unknown.
 	EveryUs int64 `json:"every_us,omitempty"`
 	// Wake is the ARN through which readers can start the next process.
@@ -119,18 +121,24 @@ type pulser struct {
 	due      time.Time // of the next one, even if that says the same
 }
 
-// observe measures the job, and writes a pulse if one is due.
-func (p *pulser) observe(ctx context.Context, log Log, s coord.Status, invocation bool, now time.Time) {
+// observe measures the job, and writes a pulse if one is due. outage describes the longest current
+// outage, if there is any.
+func (p *pulser) observe(ctx context.Context, log Log, s coord.Status, outage string, invocation bool, now time.Time) {
 	if !hasPulse(s.Manifest) {
 		return
 	}
 	p.progress.observe(s, now)
 	// Between invocations nobody watches the input, so they promise nothing.
 	keepsUp := !invocation && now.Sub(p.progress.complete) <= s.Interval+tolerance
-	if keepsUp == p.last.KeepsUp && now.Before(p.due) {
+	if keepsUp { // The views do not wait for it, as when a sink is down.
+		outage = ""
+	}
+	// The text of an outage may change with each attempt, so only its beginning and its end are news.
+	isNews := keepsUp != p.last.KeepsUp || (outage == "") != (p.last.Outage == "")
+	if !isNews && now.Before(p.due) {
 		return
 	}
-	p.last, p.due = pulse{KeepsUp: keepsUp, Invocation: invocation}, now.Add(laggingInterval)
+	p.last, p.due = pulse{KeepsUp: keepsUp, Outage: outage, Invocation: invocation}, now.Add(laggingInterval)
 	if p.write(ctx, log, s.Manifest, p.last) == nil && (keepsUp || invocation) {
 		p.due = now.Add(pulseInterval)
 	}

@@ -121,7 +121,7 @@ func (x *execution) warnOfView(ctx context.Context, job string, v *view.Material
 	}
 	x.warnOfClock(job, v)
 	x.warnOfEarlierRows(job, v)
-	x.checkForFailure(ctx, job, v.Name)
+	x.checkForStall(ctx, job, v.Name)
 }
 
 // warnOfEarlierRows notes that a view has stopped following its input, if it has.

@@ -257,9 +257,9 @@ type execution struct {
 	// secretTable is a table of the statement whose columns are computed from a variable, or empty.
 	secretTable string
 
-	failureChecks []*failureCheck
-	background    sync.WaitGroup // finish waits for it
-	isPreparing   bool
+	stallChecks []*stallCheck
+	background  sync.WaitGroup // finish waits for it
+	isPreparing bool
 
 	fetched  map[any]fetched
 	outdated bool // see fetch

@@ -259,11 +259,11 @@ func (x *execution) runOnJobs(ctx context.Context, out Output) (tag string, err 
 		}
 		clear(x.fetched)
 		x.databases.startOver()
-		x.warnings, x.failureChecks = nil, nil
+		x.warnings, x.stallChecks = nil, nil
 		held := &heldOutput{Output: out, jobs: x.jobs, share: x.share}
 		tag, err = x.run(ctx, held)
 		if err == nil || errors.Is(err, errEnough) {
-			x.warnOfFailures()
+			x.warnOfStalls()
 		}
 		if err == nil {
 			x.databases.close()

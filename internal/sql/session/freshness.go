@@ -45,64 +45,70 @@ func (x *execution) summarizeFailure(job, cause string) string {
 	return strings.TrimSuffix(summary, ":")
 }
 
-// failureCheck finds out whether a job has failed, while the statement reads its views.
-type failureCheck struct {
+// stallCheck finds out whether a job has stalled, while the statement reads its views.
+type stallCheck struct {
 	job   string
 	views []string
 
-	done  chan struct{} // closed when cause and err are set
-	cause string
+	done  chan struct{} // closed when stall and err are set
+	stall view.Stall
 	err   error
 }
 
-// checkForFailure begins to find out whether the job of a view that the statement reads has failed.
-func (x *execution) checkForFailure(ctx context.Context, job, name string) {
+// checkForStall begins to find out whether the job of a view that the statement reads has stalled.
+func (x *execution) checkForStall(ctx context.Context, job, name string) {
 	if x.isPreparing { // Prepare reports no warnings
 		return
 	}
 	if _, isFresh := x.fetched[syncOfJob(job)]; isFresh { // the check would only delay the rows
 		return
 	}
-	for _, c := range x.failureChecks {
+	for _, c := range x.stallChecks {
 		if c.job == job {
 			c.views = append(c.views, name)
 			return
 		}
 	}
-	c := &failureCheck{job: job, views: []string{name}, done: make(chan struct{})}
-	x.failureChecks = append(x.failureChecks, c)
+	c := &stallCheck{job: job, views: []string{name}, done: make(chan struct{})}
+	x.stallChecks = append(x.stallChecks, c)
 	commit := x.jobs.View(job)
-	if c.cause = x.db.hostedFailure(commit); c.cause != "" {
+	if c.stall.Failure = x.db.hostedFailure(commit); c.stall.Failure != "" {
 		close(c.done)
 		return
 	}
-	if cause, ok := x.db.cache.KnownFailure(commit); ok {
-		c.cause = cause
+	if stall, ok := x.db.cache.KnownStall(commit); ok {
+		c.stall = stall
 		close(c.done)
 		return
 	}
 	x.background.Go(func() {
 		defer close(c.done)
-		c.cause, c.err = x.db.cache.Failure(ctx, commit)
+		c.stall, c.err = x.db.cache.Stall(ctx, commit)
 	})
 }
 
-// warnOfFailures waits for the checks of checkForFailure, and notes the views whose jobs have
-// failed.
-func (x *execution) warnOfFailures() {
-	for _, c := range x.failureChecks {
+// warnOfStalls waits for the checks of checkForStall, and notes the views whose jobs have
+// stalled.
+func (x *execution) warnOfStalls() {
+	for _, c := range x.stallChecks {
 		<-c.done
+		var reason string
 		switch {
 		case c.err != nil: // the rows may be readable all the same
 			x.warn(x.withhold(fmt.Sprintf("cannot tell whether job %s has failed", c.job), c.err))
-		case c.cause != "":
-			for _, name := range c.views {
-				x.warn(fmt.Sprintf("view %s.%s may be out of date, because its job has failed: %s", c.job, name,
-					x.summarizeFailure(c.job, c.cause)))
-			}
+			continue
+		case c.stall.Failure != "":
+			reason = "has failed: " + x.summarizeFailure(c.job, c.stall.Failure)
+		case c.stall.Outage != "":
+			reason = "waits for an outage to end: " + x.summarizeFailure(c.job, c.stall.Outage)
+		default:
+			continue
+		}
+		for _, name := range c.views {
+			x.warn(fmt.Sprintf("view %s.%s may be out of date, because its job %s", c.job, name, reason))
 		}
 	}
-	x.failureChecks = nil
+	x.stallChecks = nil
 }
 
 // visibleWatermark returns the watermark of a view. Only a user with a grant for the whole job gets

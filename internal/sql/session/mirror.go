@@ -71,7 +71,7 @@ func (x *execution) tableOfMirror(ctx context.Context, found jobRelation) (*alge
 	if x.subscription != nil {
 		return nil, errNotAView(t)
 	}
-	x.checkForFailure(ctx, job, t.Name)
+	x.checkForStall(ctx, job, t.Name)
 	r := boundRelation{jobRelation: found}
 	if direct, ok := x.db.directTable(found); ok {
 		x.watch(always)

@@ -82,7 +82,7 @@ func (x *execution) subscribe(ctx context.Context, n *parser.Subscribe, out Outp
 		s := &subscription{execution: x, out: live}
 		x.subscription, x.memory = s, x.budget(x.share)
 		clear(x.fetched)
-		x.failureChecks = nil
+		x.stallChecks = nil
 		err := s.run(ctx, n)
 		switch missing, isMissing := errors.AsType[*view.MissingError](err); {
 		case isMissing:
@@ -109,7 +109,7 @@ func (s *subscription) run(ctx context.Context, n *parser.Subscribe) error {
 	err := s.withinTimeout(ctx, func(ctx context.Context) error {
 		err := s.start(ctx, n)
 		if err == nil {
-			s.warnOfFailures() // their checks end with ctx
+			s.warnOfStalls() // their checks end with ctx
 		}
 		return err
 	})
@@ -393,7 +393,7 @@ func (s *subscription) reportOmissions() {
 
 func (s *subscription) begin() error {
 	s.hasBegun = true
-	s.warnOfFailures()
+	s.warnOfStalls()
 	for i := 0; s.Warn != nil && i < len(s.warnings); i++ {
 		s.Warn(s.warnings[i])
 	}

@@ -287,7 +287,8 @@ func TestFailureIsAtMostFiveSecondsOld(t *testing.T) {
 		}
 		want := func(when, cause string) {
 			t.Helper()
-			got, err := c.Failure(t.Context(), newest(t, c))
+			stall, err := c.Stall(t.Context(), newest(t, c))
+			got := stall.Failure
 			if err != nil || (got == "") != (cause == "") || !strings.Contains(got, cause) {
 				t.Errorf("%s: got %q, %v, want %q", when, got, err, cause)
 			}

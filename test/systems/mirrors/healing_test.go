@@ -5,10 +5,13 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/sql/session"
+	"github.com/sabot-stream/sabot/internal/testutil/servertest"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
@@ -93,4 +96,35 @@ func TestRepeatedLossesStallNoOtherResult(t *testing.T) {
 		t.Fatal(err)
 	}
 	r.await(func() string { return mismatch(r.ask("table meters.other"), "1") }, p)
+}
+
+func TestReadersAreWarnedWhileTheDatabaseIsDown(t *testing.T) {
+	server := servertest.StartPostgres(t)
+	t.Parallel()
+	r := &mirrorRig{from: server.Database(t)}
+	r.define(t, func() string { return "create mirror db from (" + r.source() + ");" })
+	r.from.Exec("create table a (id int primary key); insert into a values (1), (2)")
+	r.more = "create materialized view v as select count(*) from a;"
+	p := r.start()
+	db := session.Open(session.Options{Bucket: r.Bucket})
+	defer db.Close()
+	awaitWarning := func(want string) {
+		t.Helper()
+		r.await(func() string {
+			client, warning := db.ClientSession(), ""
+			client.Warn = func(message string) { warning, _, _ = strings.Cut(message, ":") }
+			var out strings.Builder
+			if err := client.Run(r.Ctx, "query", "table meters.v", session.CSV(&out)); err != nil {
+				return err.Error()
+			}
+			return mismatch(out.String()+warning, "count\n2\n"+want)
+		}, p)
+	}
+	awaitWarning("")
+	server.Stop()
+	awaitWarning("view meters.v may be out of date, because its job waits for an outage to end")
+	if err := server.Resume(); err != nil {
+		t.Fatal(err)
+	}
+	awaitWarning("")
 }
