@@ -159,7 +159,8 @@ func remedyFor(r *pb.Result) string {
 			"only after you restore the savepoint that keeps its state. To build it from the input that remains instead, "+
 			"start the job with --rebuild %s --allow-state-loss.%s", r.Name, RebuildCaution(r))
 	}
-	return fmt.Sprintf("To build it again, change its query, or fix the cause and start the job with --rebuild %s.", r.Name)
+	return fmt.Sprintf("Change its query, or fix the cause. The job then builds it again at its next retry, or at once "+
+		"if you start it with --rebuild %s.", r.Name)
 }
 
 // RebuildCaution returns a sentence that must follow the advice to accept the loss of a failed result's
