@@ -128,3 +128,27 @@ func TestReadersAreWarnedWhileTheDatabaseIsDown(t *testing.T) {
 	}
 	awaitWarning("")
 }
+
+// An idle job never reads the stored rows of its views, and a listing cannot show that they have changed.
+func TestReaderMakesTheJobReplaceDamagedRows(t *testing.T) {
+	tier.Integration(t)
+	t.Parallel()
+	r := newRigOn(t, "postgres")
+	r.fill("a", ", primary key (id)", 20_000)
+	r.more = "create materialized view v as select id, note from shop.a;"
+	p := r.start()
+	for _, o := range r.Manifest().Objects {
+		if checkpoint.IsInline(o) {
+			continue
+		}
+		if err := r.Bucket.Put(r.Ctx, o.Key, make([]byte, o.Size)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	r.sessions = session.Open(session.Options{Bucket: r.Bucket})
+	defer r.sessions.Close()
+	r.await(func() string { return mismatch(r.ask("select count(distinct note) from meters.v"), "20000") }, p)
+	if r.Manifest().GetLosses().GetCount() == 0 {
+		t.Error("the job has counted no loss")
+	}
+}
