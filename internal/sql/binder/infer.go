@@ -71,6 +71,9 @@ func (b *Binder) candidates(e plan.Expr, i int) (all []arrow.DataType) {
 		if err != nil || t.ID() == arrow.NULL || isUntyped(other) {
 			continue
 		}
+		if types.IsPadded(t) && takesText(e) {
+			t = types.String
+		}
 		if list, ok := t.(*arrow.ListType); ok && quantified {
 			t = list.Elem()
 		} else if quantified {
@@ -82,4 +85,15 @@ func (b *Binder) candidates(e plan.Expr, i int) (all []arrow.DataType) {
 	}
 	return append(all, types.String, types.Boolean, types.Float64, types.Int64, types.TimestampTZ,
 		types.Interval, types.JSON, types.ListOf(types.String))
+}
+
+// takesText reports whether a parameter beside a char(n) is text, and so keeps its trailing spaces. That holds
+// for a pattern, and for the arguments of functions. Only a comparison has a variant for char(n).
+func takesText(e plan.Expr) bool {
+	name := e.Func
+	if name == "any" || name == "all" {
+		name = e.Args[0].Lit.Str
+	}
+	comparisons := []string{"=", "!=", "<", "<=", ">", ">=", "in", "between", "is distinct from"}
+	return e.Op == plan.OpCall && !slices.Contains(comparisons, name)
 }

@@ -217,6 +217,29 @@ func TestInferredParameterTypes(t *testing.T) {
 	}
 }
 
+// Trailing spaces count in a pattern and in the argument of a function, but not in a comparison.
+func TestParametersBesidePaddedStrings(t *testing.T) {
+	c := connect(t, start(t, "", Options{})).PgConn()
+	for condition, value := range map[string]string{
+		"code like $1":              "a  ",
+		"code not like $1":          "a",
+		"code ilike $1":             "A% ",
+		"code like any($1)":         `{"a  "}`,
+		"code !~ $1":                "a   ",
+		"replace(code, $1, '') >''": "a ",
+		"code = $1":                 "a ",
+		"code = any($1)":            `{"a "}`,
+		"code in ($1, 'b')":         "a ",
+		"nullif(code, $1) is null":  "a ",
+	} {
+		query := "select from (values ('a'::char(3))) t (code) where " + condition
+		r := c.ExecParams(t.Context(), query, [][]byte{[]byte(value)}, nil, nil, nil).Read()
+		if r.Err != nil || len(r.Rows) != 1 {
+			t.Errorf("%s with %q: got %d rows and %v, want one row", condition, value, len(r.Rows), r.Err)
+		}
+	}
+}
+
 func TestIntegerResultTypes(t *testing.T) {
 	c := connect(t, start(t, shop, Options{})).PgConn()
 	const query = `select length(name), coalesce(id, 0), array[1, -2], n, v, id + 1, coalesce(id, 3000000000)
