@@ -115,9 +115,6 @@ type MirrorTable struct {
 	// no destination, Sink is empty, and the plan has neither.
 	Source string `json:"source"`
 	Sink   string `json:"sink"`
-	// Reader names a source from which queries read the table. It is empty if there is none, and if the
-	// mirror has a destination.
-	Reader string `json:"reader,omitempty"`
 	// Problem says why the table is set aside, and what to do. It is empty for any other table.
 	Problem string `json:"problem,omitempty"`
 	// NeverCopied means that an error has ended the table's first copy, and no later one is known

@@ -353,18 +353,6 @@ func withMirrors(p *plan.Plan, mirrors []plannedMirror) *plan.Plan {
 		p.Nodes = m.Expand(p.Nodes, m.tables, m.at)
 	}
 	p.Mirrors = describeMirrors(mirrors)
-	queries := slices.DeleteFunc(slices.Clone(p.Nodes), func(n *plan.Node) bool { return n.Mirror == nil })
-	for _, m := range p.Mirrors {
-		for i, t := range m.Tables {
-			if !t.IsOnDemand() {
-				break
-			}
-			m.Tables[i].Reader = ""
-			if k := slices.IndexFunc(queries, func(n *plan.Node) bool { return n.QueriesTable(m.Name, t) }); k >= 0 {
-				m.Tables[i].Reader = queries[k].Name
-			}
-		}
-	}
 	return p
 }
 

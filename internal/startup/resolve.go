@@ -173,12 +173,16 @@ func (d *describer) describeUnread(n *plan.Node) (*arrow.Schema, error) {
 // changed. Otherwise it returns nil.
 func (d *describer) capturedColumns(n *plan.Node) *arrow.Schema {
 	t := queriedTable(d.mirrors, n)
-	if t.Listing == nil {
+	if t.Listing == nil || !t.IsOnDemand() {
 		return nil
 	}
-	was, _ := d.was.MirrorOf(n.Mirror.Name).Table(t.Schema, t.Table)
-	if known := knownOf(d.old, was.Reader); isListedAsKnown(t.Listing, known) {
-		return known.Schema
+	for _, reader := range d.was.Nodes {
+		if !reader.QueriesTable(n.Mirror.Name, t.MirrorTable) {
+			continue
+		}
+		if known := knownOf(d.old, reader.Name); isListedAsKnown(t.Listing, known) {
+			return known.Schema
+		}
 	}
 	return nil
 }

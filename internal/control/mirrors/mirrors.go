@@ -91,14 +91,33 @@ func Excerpt(manifest *pb.Manifest) []byte {
 		m.Tables = slices.Clone(m.Tables)
 		for i, t := range m.Tables {
 			m.Tables[i] = plan.MirrorTable{Schema: t.Schema, Table: t.Table, Source: t.Source, Sink: t.Sink,
-				Reader: t.Reader, Problem: problemOf(t), Dropped: t.Dropped, DroppedColumns: t.DroppedColumns}
+				Problem: problemOf(t), Dropped: t.Dropped, DroppedColumns: t.DroppedColumns}
 			if t.Dropped {
 				m.Tables[i].Destination = secret.Redact(t.Destination)
 			}
 		}
 	}
-	encoded, _ := json.Marshal(plan.Plan{Mirrors: planned}) // it has just been decoded
+	excerpt := plan.Plan{Mirrors: planned}
+	for _, n := range queriedSources(manifest) {
+		spec := &plan.MirrorSpec{Name: n.Mirror.Name, Role: n.Mirror.Role, Schema: n.Mirror.Schema, Table: n.Mirror.Table}
+		excerpt.Nodes = append(excerpt.Nodes, &plan.Node{Name: n.Name, Mirror: spec})
+	}
+	encoded, _ := json.Marshal(excerpt) // it has just been decoded
 	return encoded
+}
+
+// queriedSources returns the sources from which queries read the tables of mirrors.
+func queriedSources(manifest *pb.Manifest) (sources []*plan.Node) {
+	p, err := checkpoint.PlanOf(manifest)
+	if err != nil {
+		return nil
+	}
+	for _, n := range p.Nodes {
+		if n.Mirror != nil && n.Mirror.Role == plan.MirrorQuery {
+			sources = append(sources, n)
+		}
+	}
+	return sources
 }
 
 func problemOf(t plan.MirrorTable) string {
@@ -121,8 +140,12 @@ func Describe(planned []plan.Mirror, manifest *pb.Manifest, lags map[string]floa
 			if t.Dropped && t.Destination == "" { // the plan has it only to remember its excluded columns
 				continue
 			}
-			table := p.describe(t)
-			if lag, known := lags[cmp.Or(t.Reader, t.Source)]; known && table.State == Following {
+			source := t.Source
+			if t.IsOnDemand() {
+				source = p.readers[tableName{m.Name, t.Schema, t.Table}]
+			}
+			table := p.describe(t, source)
+			if lag, known := lags[source]; known && table.State == Following {
 				table.Lag = &lag
 			}
 			described.add(table)
@@ -159,7 +182,11 @@ type progress struct {
 	waiting   map[string]int64
 	locations map[string]string
 	copying   []string // the sources of queries that take a snapshot
+	// readers has a source from which queries read each table. If there are several, one that is copying wins.
+	readers map[tableName]string
 }
+
+type tableName struct{ mirror, schema, table string }
 
 func progressOf(manifest *pb.Manifest) progress {
 	p := progress{splits: map[string]*pb.Split{}, waiting: map[string]int64{}, locations: map[string]string{}}
@@ -174,14 +201,27 @@ func progressOf(manifest *pb.Manifest) progress {
 	for _, d := range manifest.Described {
 		p.locations[d.Name] = d.Location
 	}
+	p.readers = map[tableName]string{}
+	for _, n := range queriedSources(manifest) {
+		table := tableName{n.Mirror.Name, n.Mirror.Schema, n.Mirror.Table}
+		if p.readers[table] == "" || p.isCopying(n.Name) {
+			p.readers[table] = n.Name
+		}
+	}
 	return p
 }
 
-func (p progress) describe(t plan.MirrorTable) Table {
+// isCopying reports whether the source of a query has yet to complete a snapshot.
+func (p progress) isCopying(source string) bool {
+	return p.splits[source].GetPosition() == "" || slices.Contains(p.copying, source)
+}
+
+// describe returns the status of a table, given the source that reads it. That is empty if there is none.
+func (p progress) describe(t plan.MirrorTable, source string) Table {
 	if t.IsOnDemand() {
-		return p.describeOnDemand(t)
+		return p.describeOnDemand(t, source)
 	}
-	split := p.splits[t.Source]
+	split := p.splits[source]
 	rows := max(0, split.GetRows()-1) // the first one is the truncation with which a copy begins
 	out := Table{Name: t.Name(), Source: t.Source, Rows: rows, Waiting: min(rows, p.waiting[t.Sink]),
 		Problem: problemOf(t), DroppedColumns: t.DroppedColumns, Destination: p.locations[t.Sink]}
@@ -201,12 +241,12 @@ func (p progress) describe(t plan.MirrorTable) Table {
 }
 
 // describeOnDemand is describe for a table of a mirror without a destination.
-func (p progress) describeOnDemand(t plan.MirrorTable) Table {
-	split := p.splits[t.Reader]
+func (p progress) describeOnDemand(t plan.MirrorTable, source string) Table {
+	split := p.splits[source]
 	out := Table{Name: t.Name(), Source: t.Source, State: Following, Rows: split.GetRows(), Problem: problemOf(t)}
-	if t.Reader == "" {
+	if source == "" {
 		out.State = NotRead
-	} else if split.GetPosition() == "" || slices.Contains(p.copying, t.Reader) {
+	} else if p.isCopying(source) {
 		out.State, out.Done = Copying, new(split.GetDone())
 	}
 	return out

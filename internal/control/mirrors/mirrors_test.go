@@ -75,6 +75,36 @@ func TestDescribe(t *testing.T) {
 	}
 }
 
+func TestStateOfAQueriedTable(t *testing.T) {
+	for _, c := range []struct {
+		readers, copying []string
+		want             State
+	}{
+		{nil, nil, NotRead},
+		{[]string{"first"}, nil, Following},
+		{[]string{"first"}, []string{"first"}, Copying},
+		{[]string{"first", "second"}, nil, Following},
+		{[]string{"first", "second"}, []string{"second"}, Copying},
+	} {
+		p := plan.Plan{Mirrors: []plan.Mirror{{Name: "shop", Tables: []plan.MirrorTable{{Schema: "app", Table: "t"}}}}}
+		manifest := &pb.Manifest{Copying: c.copying}
+		for _, name := range c.readers {
+			spec := &plan.MirrorSpec{Name: "shop", Role: plan.MirrorQuery, Schema: "app", Table: "t"}
+			p.Nodes = append(p.Nodes, &plan.Node{Name: name, Mirror: spec})
+			manifest.Sources = append(manifest.Sources, &pb.Source{Name: name, Splits: []*pb.Split{{Position: "1"}}})
+		}
+		var err error
+		if manifest.Plan, err = json.Marshal(p); err != nil {
+			t.Fatal(err)
+		}
+		for _, manifest.Plan = range [][]byte{manifest.Plan, Excerpt(manifest)} {
+			if got := Describe(Planned(manifest), manifest, nil)[0].Tables[0].State; got != c.want {
+				t.Errorf("with the readers %q, of which %q copy: got %q, want %q", c.readers, c.copying, got, c.want)
+			}
+		}
+	}
+}
+
 func TestSlowest(t *testing.T) {
 	var j job
 	for i := range 3 {

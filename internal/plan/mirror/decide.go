@@ -85,7 +85,7 @@ func (m *Mirror) Decide(f Facts) []Table {
 	for i := range f.Earlier.Tables {
 		// An edit may have added or removed the destination.
 		t := &f.Earlier.Tables[i]
-		t.Sink, t.Reader, t.Types = m.sinkName(t.Source), "", nil
+		t.Sink, t.Types = m.sinkName(t.Source), nil
 		if f.Cloned || m.IsOnDemand() {
 			t.Destination, t.Changes = "", plan.MirrorChanges{}
 		}
