@@ -243,10 +243,13 @@ func toSnakeCase(name string) string {
 }
 
 // looksSecret ignores flags and times such as has_password, which say nothing about the secret
-// itself.
+// itself. A number can be a card number or a PIN, but one that is named like a token, such as
+// sync_token, is a counter.
 func looksSecret(f arrow.Field) bool {
+	name := toSnakeCase(f.Name)
 	isFlagOrTime := f.Type.ID() == arrow.BOOL || f.Type.ID() == arrow.TIMESTAMP || types.IsEnum(f.Type)
-	return !isFlagOrTime && secretName.MatchString(toSnakeCase(f.Name))
+	isCounter := types.IsNumeric(f.Type) && strings.HasSuffix(name, "token")
+	return !isFlagOrTime && !isCounter && secretName.MatchString(name)
 }
 
 func exclusionsOf(t connectors.ListedTable) (all []Exclusion) {
