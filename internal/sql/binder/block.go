@@ -33,6 +33,8 @@ type block struct {
 	grouping  grouping
 	windows   windows
 	sets      []setCall
+	// groupedSets are the calls that precede the aggregation, because GROUP BY reads them.
+	groupedSets []setCall
 
 	// patternCall binds the special functions of MATCH_RECOGNIZE. It is nil in other blocks.
 	patternCall func(*parser.Call) (e plan.Expr, ok bool)
@@ -104,6 +106,12 @@ func (k *block) provide(at node, column string) {
 	case d == nil:
 		if k.input.Has(column) {
 			k.ungrouped(at, column)
+		}
+		for _, s := range k.groupedSets {
+			if s.list.Name == column {
+				k.fail(at, sqlstate.GroupingError, "GROUP BY has only an expression over this set-returning function: "+
+					"group by the call itself, or move it to FROM")
+			}
 		}
 	case d.right == nil:
 		value := k.ready(d.at, d.value)

@@ -127,7 +127,7 @@ func (k *block) groupingSets(tree parser.Expr, addTerm func(parser.Expr) int) (s
 // groupTerm binds an expression of GROUP BY. Unlike in ORDER BY, a column of FROM takes precedence over
 // an alias.
 func (k *block) groupTerm(tree parser.Expr, items []item) groupTerm {
-	in, output := clause{name: "GROUP BY"}, -1
+	in, output := clause{name: "GROUP BY", sets: true}, -1
 	if n, ok := tree.(*parser.Name); !ok || Find(k.scope.columns, outputName, n.Parts[0]) == nil {
 		output = k.outputIndex(in, tree, items)
 	}

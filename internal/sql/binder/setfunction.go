@@ -167,7 +167,7 @@ func (k *block) addGroupedSets() {
 	slices.Reverse(late)
 	k.sets = early
 	k.addSets()
-	k.sets = late
+	k.sets, k.groupedSets = late, early
 }
 
 // seriesChunk is the longest list that generate_series returns.
