@@ -258,6 +258,9 @@ func (t *TypeName) scalar() (arrow.DataType, error) {
 	if t.canonical() == "decimal" {
 		return nil, errors.New("numeric(p, s) takes a precision from 1 to 1000, and a scale from 0 to 1000")
 	}
+	if feature := MissingFeature(name); feature != "" {
+		return nil, fmt.Errorf("the type %q belongs to %s, which is not supported", name, feature)
+	}
 	return nil, fmt.Errorf("unknown type %q: define it with CREATE TYPE, or use one of boolean, smallint, int, bigint, real, double precision, "+
 		"numeric, text, varchar(n), char(n), citext, bytea, date, time, timestamp, timestamptz, interval, json, jsonb, "+
 		"uuid, inet, cidr, a range such as daterange, type[], struct(name type, ...), map(key, value)", name)

@@ -375,10 +375,8 @@ func (k *block) unknownAggregate(c *parser.Call) {
 	if other := aggfunc.Replacement(c.Name); other != "" {
 		k.fail(c, sqlstate.UndefinedFunction, "there is no aggregate %q: use %s", c.Name, other)
 	}
-	state := sqlstate.UndefinedFunction
 	if slices.Contains(kernel.Functions(), c.Name) {
-		state = sqlstate.WrongObjectType
+		k.fail(c, sqlstate.WrongObjectType, "there is no aggregate %q%s", c.Name, base.DidYouMean(c.Name, aggfunc.Names()))
 	}
-	k.fail(c, state, "there is no aggregate %q%s",
-		c.Name, base.DidYouMean(c.Name, aggfunc.Names()))
+	k.unknownFunction(c, "aggregate", c.Name, aggfunc.Names())
 }

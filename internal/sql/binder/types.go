@@ -18,6 +18,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/operators/aggfunc"
 	"github.com/sabot-stream/sabot/internal/parser"
 	"github.com/sabot-stream/sabot/internal/plan"
+	"github.com/sabot-stream/sabot/internal/sql/pgcatalog"
 	"github.com/sabot-stream/sabot/internal/sql/pgtypes"
 )
 
@@ -28,10 +29,22 @@ func (b *Binder) typeOf(at node, e plan.Expr) arrow.DataType {
 	b.sawUnknownFunction = ok
 	if ok && unknown.Hint == "" {
 		names := slices.Concat(aggfunc.Names(), kernel.Functions(), []string{"coalesce", "now", "unnest"})
-		b.fail(at, sqlstate.UndefinedFunction, "there is no function %q%s", unknown.Name, base.DidYouMean(unknown.Name, names))
+		b.unknownFunction(at, "function", unknown.Name, names)
 	}
 	b.check(at, sqlstate.UndefinedFunction, err)
 	return t
+}
+
+// unknownFunction fails for a function or an aggregate that Sabot lacks. It suggests one of some names only if
+// nothing shows that the name is spelled correctly.
+func (b *Binder) unknownFunction(at node, kind, name string, known []string) {
+	if feature := parser.MissingFeature(name); feature != "" {
+		b.fail(at, sqlstate.UndefinedFunction, "the %s %q belongs to %s, which is not supported", kind, name, feature)
+	}
+	if pgcatalog.InPostgres(name) {
+		b.fail(at, sqlstate.UndefinedFunction, "PostgreSQL's %s %q is not supported here", kind, name)
+	}
+	b.fail(at, sqlstate.UndefinedFunction, "there is no %s %q%s", kind, name, base.DidYouMean(name, known))
 }
 
 // typeOrNull returns the null type for an invalid expression, which its caller reports later.
