@@ -231,7 +231,11 @@ from pg_proc p join pg_language l on l.oid = prolang left join pg_aggregate on a
 	when prokind = 'a' and (aggkind <> 'n' or aggfinalextra) then 'it is an aggregate with direct or extra arguments'
 	when prokind = 'a' or prokind = 'f' and lanname = 'sql' then null
 	when lanname = 'plpgsql' and prosrc ~* '^\s*begin\s+return\M' then null
-	else 'it is written in ' || replace(lanname, 'plpgsql', 'PL/pgSQL') end) y(problem)
+	when lanname = 'plpgsql' then case
+		when prosrc ~* '\mend\s+loop\M' then 'it is written in PL/pgSQL with a loop'
+		when prosrc ~* '(;|\m(begin|then|else))\s*(select|insert|update|delete|execute)\s'
+			then 'it is written in PL/pgSQL with a SQL statement' end
+	else 'it is written in ' || lanname end) y(problem)
 where p.oid = id`
 
 // deparsed is a row of deparseQuery.

@@ -17,7 +17,7 @@ func (s *Span) Pos() *Span { return s }
 func (s *Span) In(source string) string { return source[s.Start:s.End] }
 
 // Expr is a node of the syntax tree: a *Literal, *Name, *Field, *Operation, *Call, *Cast or *Case, and
-// in statements also a *Subquery, *Parameter or *Star. Its span includes any enclosing parentheses.
+// in statements also a *Subquery, *Parameter, *Star or *Block. Its span includes any enclosing parentheses.
 type Expr interface{ Pos() *Span }
 
 // LiteralKind is the syntactic class of a constant.

@@ -262,18 +262,20 @@ func (p *parser) inside(s token) *parser {
 	return &parser{source: p.source, tokens: tokens, statements: true, meter: p.meter, depth: p.depth}
 }
 
-// quotedBody parses a whole body. In PL/pgSQL, that must be a block with only a RETURN statement.
-func (p *parser) quotedBody(isBlock bool) *Query {
-	const onlyReturn = "PL/pgSQL is supported only as BEGIN RETURN ...; END: write the function in SQL or Python"
-	if isBlock && !(p.take("begin") && p.sees("return")) {
-		p.unsupported(onlyReturn)
-	}
-	if isBlock && (p.seesQuery(2) || p.peek(2).key == "(") {
-		p.take("return", "query")
-	}
-	q := p.functionBody()
-	if isBlock && !p.take(";", "end") {
-		p.unsupported(onlyReturn)
+// quotedBody parses a whole body. A block of PL/pgSQL with several statements becomes a query that selects it.
+func (p *parser) quotedBody(isBlock bool) (q *Query) {
+	switch {
+	case !isBlock:
+		q = p.functionBody()
+	case p.isSingleReturn():
+		p.expect("begin")
+		if p.seesQuery(2) || p.peek(2).key == "(" {
+			p.take("return", "query")
+		}
+		q = p.functionBody()
+		p.expect(";", "end")
+	default:
+		q = selectOne(p.block())
 	}
 	if p.take(";") && p.peek(0).kind != end {
 		p.unsupported("a function with several statements is not supported")
@@ -284,10 +286,13 @@ func (p *parser) quotedBody(isBlock bool) *Query {
 	return q
 }
 
+func selectOne(e Expr) *Query {
+	return &Query{Span: *e.Pos(), Body: &Select{Span: *e.Pos(), Items: []SelectItem{{Expr: e}}}}
+}
+
 func (p *parser) functionBody() *Query {
 	if p.take("return") {
-		e := p.expr()
-		return &Query{Span: *e.Pos(), Body: &Select{Span: *e.Pos(), Items: []SelectItem{{Expr: e}}}}
+		return selectOne(p.expr())
 	}
 	if !p.seesQuery(0) && !p.sees("(") && !p.sees("table") {
 		p.unsupported("the body of a function must be a query, such as SELECT a + b")

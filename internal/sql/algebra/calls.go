@@ -67,7 +67,7 @@ func (o *optimizer) liftCalls(n *Node) *Node {
 // filterWithCalls applies first the conditions that cannot fail. The others keep their order, because each
 // may guard the next.
 func (o *optimizer) filterWithCalls(in *Node, conditions []plan.Expr) *Node {
-	pending, rest := partition(conditions, func(e plan.Expr) bool { return o.isTotal(e) })
+	pending, rest := partition(conditions, func(e plan.Expr) bool { return o.IsTotal(e) })
 	for _, e := range rest {
 		if e.CallsExternal() {
 			in, pending = o.withAnswers(in.Filter(pending...), e)

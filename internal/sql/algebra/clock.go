@@ -74,7 +74,7 @@ func (c *Columns) filterByClock(in *Node, conditions []plan.Expr) *Node {
 	if first < 0 {
 		return in.Filter(conditions...)
 	}
-	early, timed := partition(conditions[first:], func(e plan.Expr) bool { return c.isTotal(e) })
+	early, timed := partition(conditions[first:], func(e plan.Expr) bool { return c.IsTotal(e) })
 	n, timed, ok := c.stamp(in.Filter(slices.Concat(conditions[:first], early)...), timed)
 	if ok {
 		n.During.Where = new(combine(plan.OpAnd, timed))

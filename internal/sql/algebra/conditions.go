@@ -26,7 +26,7 @@ func (c *Columns) SplitScanFilter(scan *Node, conditions []plan.Expr) (guards, o
 	}
 	needsGuards := scan.Table.Complete != nil && slices.ContainsFunc(ColumnsOf(scan.Exprs...), mayFail)
 	for i, e := range Substitute(conditions, definitions) {
-		if needsGuards && c.isTotal(conditions[i]) && !slices.ContainsFunc(e.Columns(), mayFail) {
+		if needsGuards && c.IsTotal(conditions[i]) && !slices.ContainsFunc(e.Columns(), mayFail) {
 			guards = append(guards, e)
 		} else {
 			others = append(others, e)

@@ -40,9 +40,9 @@ func (o *optimizer) planEagerAggregation(n *Node) (e eagerAggregation, ok bool) 
 		return e, false
 	}
 	join, inputs := o.joinBelow(n)
-	filterMayFail := func(a plan.Agg) bool { return a.Filter != nil && !o.isTotal(*a.Filter) }
+	filterMayFail := func(a plan.Agg) bool { return a.Filter != nil && !o.IsTotal(*a.Filter) }
 	// A partial group would count as one failure, and the join would no longer keep facts from failing.
-	if join == nil || !o.isTotal(slices.Concat(inputs, join.Exprs)...) || slices.ContainsFunc(n.Aggs, filterMayFail) {
+	if join == nil || !o.IsTotal(slices.Concat(inputs, join.Exprs)...) || slices.ContainsFunc(n.Aggs, filterMayFail) {
 		return e, false
 	}
 	e = eagerAggregation{optimizer: o, aggregation: n, join: join, definitions: map[string]plan.Expr{}}

@@ -260,7 +260,7 @@ func (s *indexPlanner) operandsOf(t *joinTree, written plan.Expr) (operands []ke
 		// Other columns may stand for it.
 	case t.inputs[own].isOptional: // it need not be null for a padded row
 		return nil
-	case len(t.inputs) > 1 && !s.isTotal(written): // an index would compute it for rows that the earlier joins drop
+	case len(t.inputs) > 1 && !s.IsTotal(written): // an index would compute it for rows that the earlier joins drop
 		return nil
 	default:
 		return []keyOperand{{own, value}}
@@ -407,6 +407,6 @@ func (s *indexPlanner) keyColumn(in *treeInput, value plan.Expr) string {
 		return value.Column
 	}
 	key := s.Define("key", value)
-	in.keys, in.keyMayFail = append(slices.Clip(in.keys), key), in.keyMayFail || !s.isTotal(value)
+	in.keys, in.keyMayFail = append(slices.Clip(in.keys), key), in.keyMayFail || !s.IsTotal(value)
 	return key.Name
 }

@@ -96,14 +96,14 @@ func (s *indexPlanner) liftStep(n *Node) *lifted {
 		return nil
 	}
 	if n.Op == FilterOp {
-		total, _ := partition(n.Exprs, func(e plan.Expr) bool { return s.isTotal(e) })
+		total, _ := partition(n.Exprs, func(e plan.Expr) bool { return s.IsTotal(e) })
 		l := in.where(renamed(n.Exprs, in.names))
 		l.total = slices.Concat(l.total, renamed(total, in.names))
 		return l
 	}
 	names := map[string]string{}
 	for _, e := range n.Exprs {
-		if !s.isTotal(e) { // as a key, it would fail for rows that a later filter removes
+		if !s.IsTotal(e) { // as a key, it would fail for rows that a later filter removes
 			return nil
 		}
 		if in, names[e.Name] = in.define(e, s.Type(e.Name)); in == nil {

@@ -52,7 +52,7 @@ func (o *optimizer) isMultikey(n *Node) bool {
 // suitsDomain reports whether one row may stand for all left rows that are equal in the columns that the
 // condition reads. It would count as one failure, and could not tell -0 from 0.
 func (o *optimizer) suitsDomain(join *Node) bool {
-	return o.isTotal(join.Exprs...) && !slices.ContainsFunc(join.reads(), func(c string) bool {
+	return o.IsTotal(join.Exprs...) && !slices.ContainsFunc(join.reads(), func(c string) bool {
 		return join.Inputs[0].Has(c) && o.hasFloat(c)
 	})
 }
@@ -83,7 +83,7 @@ func (o *optimizer) findMembership(join *Node) (m membership, ok bool) {
 		}
 		value, array := e.Args[1], e.Args[2]
 		for side, in := range join.Inputs {
-			if !readsOnly(array, in) || !readsOnly(value, join.Inputs[1-side]) || !o.isTotal(value, array) {
+			if !readsOnly(array, in) || !readsOnly(value, join.Inputs[1-side]) || !o.IsTotal(value, array) {
 				continue
 			}
 			list, isList := o.MustTypeOf(array).(*arrow.ListType)
@@ -136,7 +136,7 @@ func (o *optimizer) findBranches(join *Node) (branches, others []plan.Expr) {
 			branches = append(branches, o.splitIn(branch)...)
 		}
 		isShortOr := len(branches) > 1 && len(branches) <= maxBranches
-		if isShortOr && !slices.ContainsFunc(branches, lacksKey) && o.isTotal(e) {
+		if isShortOr && !slices.ContainsFunc(branches, lacksKey) && o.IsTotal(e) {
 			return branches, slices.Delete(slices.Clone(join.Exprs), i, i+1)
 		}
 	}

@@ -78,7 +78,7 @@ func (o *optimizer) compareWithExtreme(n *Node) *Node {
 		at = 0
 	}
 	// The join computes the value only for rows that have a partner.
-	if !o.isTotal(bound.Args[at]) || !ordersAlike(o.MustTypeOf(bound.Args[at]), o.MustTypeOf(bound.Args[1-at])) {
+	if !o.IsTotal(bound.Args[at]) || !ordersAlike(o.MustTypeOf(bound.Args[at]), o.MustTypeOf(bound.Args[1-at])) {
 		return n
 	}
 	value := o.Define("value", bound.Args[at])

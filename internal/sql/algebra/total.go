@@ -9,13 +9,13 @@ import (
 	"github.com/sabot-stream/sabot/internal/plan"
 )
 
-// isTotal reports whether expressions have a value for every row, so that a rewrite may compute them for
+// IsTotal reports whether expressions have a value for every row, so that a rewrite may compute them for
 // other rows, or more often. Unlike the checker's MayFail, it also counts an overflow as a failure. It
 // refuses the clock, which must be read in place.
-func (c *Columns) isTotal(exprs ...plan.Expr) bool {
+func (c *Columns) IsTotal(exprs ...plan.Expr) bool {
 	c.Spend(len(exprs))
 	return !slices.ContainsFunc(exprs, func(e plan.Expr) bool {
-		return e.Column == Now || e.Func == plan.External || c.operationMayFail(e) || !c.isTotal(e.Args...)
+		return e.Column == Now || e.Func == plan.External || c.operationMayFail(e) || !c.IsTotal(e.Args...)
 	})
 }
 

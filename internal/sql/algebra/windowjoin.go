@@ -60,13 +60,13 @@ func (o *optimizer) joinWithGroups(window *Node, conditions []plan.Expr) *Node {
 // keepsItsGuards reports whether a condition fails for no more rows if it becomes a part of a join.
 func (o *optimizer) keepsItsGuards(e plan.Expr, join *Node) bool {
 	isInequality := func(part plan.Expr) bool { return compares(part, join) }
-	return o.isTotal(e) || (!readsClock(e) && every(splitBetween([]plan.Expr{e}), isInequality))
+	return o.IsTotal(e) || (!readsClock(e) && every(splitBetween([]plan.Expr{e}), isInequality))
 }
 
 // suitsGroups reports whether GROUP BY gives an aggregate the same value as a window does, to the
 // last digit. The two see the rows in different orders.
 func (o *optimizer) suitsGroups(a plan.Agg) bool {
-	if a.Filter != nil && !o.isTotal(*a.Filter) {
+	if a.Filter != nil && !o.IsTotal(*a.Filter) {
 		return false // The window would drop a row on which it fails.
 	}
 	switch a.Func {

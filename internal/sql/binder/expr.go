@@ -81,6 +81,8 @@ func (k *block) replace(tree parser.Expr) (e plan.Expr, ok bool) {
 		}
 	case *parser.Subquery:
 		return k.subquery(n), true
+	case *parser.Block:
+		return k.procedure(n), true
 	case *parser.Operation:
 		if expanded := k.expandRows(n); expanded != nil {
 			return k.expr(expanded), true

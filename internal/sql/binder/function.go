@@ -46,6 +46,8 @@ type invocation struct {
 	*Function
 	at   node
 	args []plan.Expr // zero where the default applies
+
+	variables []variable // of PL/pgSQL, outermost first
 }
 
 // invoked is the result of an earlier call in a block. GROUP BY recognizes its keys by their columns, so

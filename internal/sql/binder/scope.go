@@ -313,11 +313,15 @@ func (s *scope) enclosingFunction() *invocation {
 	return s.function
 }
 
-// argumentNamed resolves [function.]parameter[.field ...] in the body of a function.
+// argumentNamed resolves a variable, or [function.]parameter[.field ...], in the body of a function.
 func (b *Binder) argumentNamed(s *scope, n *parser.Name) (_ plan.Expr, name string, ok bool) {
 	v, parts := s.enclosingFunction(), n.Parts
 	if v == nil {
 		return plan.Expr{}, "", false
+	}
+	name = parser.Ident{Identifier: parts[0]}.Normalized()
+	if i := v.variableNamed(name); i >= 0 {
+		return b.fields(v.variables[i].value, name, parts[1:])
 	}
 	if len(parts) > 1 && strings.EqualFold(parts[0].Name, v.Name.Name) {
 		parts = parts[1:]

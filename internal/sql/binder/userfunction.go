@@ -53,7 +53,7 @@ func (k *block) resolveCall(c *parser.Call) (best *invocation) {
 	args := k.exprs(c.Args)
 	least, isTied := noCast, false
 	for _, f := range overloads {
-		v := &invocation{f, c, k.arrange(f, c, args)}
+		v := &invocation{Function: f, at: c, args: k.arrange(f, c, args)}
 		if cost := k.costOf(v); cost < least {
 			best, least, isTied = v, cost, false
 		} else if cost == least {

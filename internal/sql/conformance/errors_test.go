@@ -32,6 +32,7 @@ func addMixedTables(t testing.TB, s *session.Session) {
 
 func TestErrorsPointAtTheirCause(t *testing.T) {
 	s := filled(t)
+	const plpgsql = "create function f(a int, s text) returns int language plpgsql as $$\n"
 	const zoned = "set time zone 'Japan'; "
 	for _, c := range []struct {
 		statement string // ‸ marks the position
@@ -50,6 +51,18 @@ func TestErrorsPointAtTheirCause(t *testing.T) {
 		{"select s::‸tsvector from t", sqlstate.UndefinedObject, "belongs to text search", 2},
 		{"select ‸area(a) from t", sqlstate.UndefinedFunction, `PostgreSQL's function "area" is not supported`, 2},
 		{"select ‸xmlagg(a order by a) from t", sqlstate.UndefinedFunction, "belongs to XML", 2},
+		{plpgsql + "begin ‸while a > 0 loop a := a - 1; end loop; return a; end $$", sqlstate.Unsupported, "a loop", 2},
+		{plpgsql + "begin ‸select 1 into a; return a; end $$", sqlstate.Unsupported, `the statement "select"`, 2},
+		{plpgsql + "‸begin a := (select 1); return a; end $$", sqlstate.Unsupported, "a query", 2},
+		{plpgsql + "begin a := ‸a > 0; return a; end $$", sqlstate.Unsupported, "assigning boolean", 2},
+		{plpgsql + "begin ‸return 1 / a; exception when others then return 0; end $$", sqlstate.Unsupported,
+			"but a cast", 2},
+		{plpgsql + "begin perform ‸s::date; return 1; exception when others then return 0; end $$", sqlstate.Unsupported,
+			"but a cast", 2},
+		{plpgsql + "begin return s::int;\nexception ‸when invalid_text_representation then return 0; end $$",
+			sqlstate.Unsupported, "WHEN OTHERS", 2},
+		{plpgsql + "begin return s::int; exception when others then return 0; end $$;\n‸select f(0, '1_000')",
+			sqlstate.Unsupported, "this spelling of a number", 2},
 		{"select ‸a from t, u", sqlstate.AmbiguousColumn, "ambiguous", 2},
 		{"select count(*), ‸a from t", sqlstate.GroupingError, "GROUP BY", 2},
 		{"select ‸array[l, l] from w", sqlstate.Unsupported, "multidimensional", 2},

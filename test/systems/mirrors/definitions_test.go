@@ -118,7 +118,10 @@ func testMeaningOfDefinitions(t *testing.T, server *servertest.Postgres) {
 		create domain util.amount as numeric(10, 1) check (value >= 0);
 		create domain price as util.amount not null;
 		create function euros(c bigint) returns bigint language sql as 'select c / 100';
-		create function euros(c text) returns int language plpgsql as 'declare n int; begin return n; end';
+		create function euros(c text) returns int language plpgsql as 'begin loop return 0; end loop; end';
+		create function band(c text) returns int language plpgsql as $$ declare n int; begin
+			begin n := c; exception when others then return 0; end;
+			if n > 200 then n := n / 100; end if; return n; end $$;
 		create function util.euros(c bigint) returns bigint return -c;
 		create function debt(c int) returns bigint language sql set search_path = util as 'select euros(c)';
 		create function "SizeOf"(c int) returns "Size" language plpgsql
@@ -146,6 +149,7 @@ func testMeaningOfDefinitions(t *testing.T, server *servertest.Postgres) {
 		"select at::date, current_setting('TimeZone') as zone, sum(cents) from orders group by 1",
 		"select count(*) from large",
 		"table util.report",
+		"select band(cents::text), band(at::text) as other from orders",
 		"select (array[id]::price[])[1] as a, cardinality('{}'::price[]), null::price[] is null as b from orders",
 		"select * from ann, days, kinds",
 		"select euros(cents), util.euros(cents) as other, debt(cents), name_of(who), (cents / 7.0)::price from orders",
@@ -255,7 +259,7 @@ func testRefusedDefinitions(t *testing.T, server *servertest.Postgres) {
 	r.connectServer()
 	r.start()
 	for query, phrase := range map[string]string{
-		"table calls":       "function public.looped cannot be used: it is written in PL/pgSQL. Rewrite it",
+		"table calls":       "function public.looped cannot be used: it is written in PL/pgSQL with a loop. Rewrite it",
 		"table logins":      "view public.logins cannot be used",
 		"table derived":     "the mirror excludes its column password",
 		"select guess('x')": "may mean the column password of public.users",

@@ -26,7 +26,7 @@ func TestMigrationStopsNoScript(t *testing.T) {
 		"table renamed": {"select sum(cents) from orders", "alter table orders rename to purchases", ""},
 		"view dropped":  {"select sum(cents) from paid", "drop view paid", ""},
 		"function rewritten": {"select sum(gross(cents)) from orders", "create or replace function gross(n int) " +
-			"returns int language plpgsql as 'declare rate int := 2; begin return n * rate; end'", ""},
+			"returns int language plpgsql as 'begin loop return n * 2; end loop; end'", ""},
 		"label added after the input has expired": {"select count(*) from events group by stage::stage",
 			"alter type stage add value 'refunded'", "1"},
 	} {

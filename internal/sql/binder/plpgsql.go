@@ -1,0 +1,323 @@
+package binder
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/apache/arrow-go/v18/arrow"
+
+	"github.com/sabot-stream/sabot/arrow/sqlstate"
+	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/arrow/vector"
+	"github.com/sabot-stream/sabot/internal/parser"
+	"github.com/sabot-stream/sabot/internal/plan"
+	"github.com/sabot-stream/sabot/internal/sql/algebra"
+)
+
+// A block of PL/pgSQL becomes one expression by symbolic execution. A variable stands for the expression
+// that was last assigned to it. IF becomes a conditional whose branches each continue to the end of the
+// function, so a row computes exactly what Postgres would, and fails if that does. Expressions cannot catch
+// errors, so a block with a handler may only fail in casts, which become try_cast.
+
+// maxSteps bounds the statements on all paths through a function. Each IF without a RETURN doubles the paths.
+const maxSteps = 2000
+
+// variable is a local variable of a function.
+type variable struct {
+	name  string
+	typ   *parser.TypeName
+	value plan.Expr
+}
+
+// path is the state of a function on one path through its body.
+type path struct {
+	invocation              // with the current values of the parameters and variables
+	handler    continuation // nil unless a handler encloses the current step
+}
+
+// continuation returns the result of a function, given its state at some point.
+type continuation func(path) plan.Expr
+
+// translator translates the body of one call.
+type translator struct {
+	*block
+	steps int // so far
+}
+
+// procedure binds the outermost block of the enclosing function.
+func (k *block) procedure(body *parser.Block) plan.Expr {
+	v := k.scope.enclosingFunction()
+	switch {
+	case v.ReturnsSet || v.Columns != nil:
+		k.unsupported(body, "in PL/pgSQL with several statements, returning a set or OUT parameters")
+	case k.needsQuery(v.Function, new([]*Function)): // A join would also run for the rows on other paths.
+		k.unsupported(body, "in PL/pgSQL with several statements, a query or a function that has one")
+	}
+	defer func() { k.scope.function = v }()
+	t := &translator{block: k}
+	return t.enterBlock(body, path{invocation: *v}, func(p path) plan.Expr {
+		const noReturn = "2F005"
+		failure := t.failIf(plan.Lit(true), "control reached the end of function "+v.Name.Name+" without RETURN", noReturn)
+		return t.after(failure, t.assigned(body, plan.Lit(nil), v.Returns))
+	})
+}
+
+func (t *translator) enterBlock(b *parser.Block, outer path, next continuation) plan.Expr {
+	// The block's variables and its handler end with it.
+	declared := len(outer.variables)
+	leave := func(p path) plan.Expr {
+		p.variables, p.handler = p.variables[:declared], outer.handler
+		return next(p)
+	}
+	return t.declare(b.Variables, outer, func(p path) plan.Expr {
+		if b.Handler != nil {
+			visible := len(p.variables)
+			p.handler = func(failed path) plan.Expr { // As in Postgres, the variables keep their values.
+				failed.variables, failed.handler = failed.variables[:visible], outer.handler
+				return t.run(b.Handler.Steps, failed, leave)
+			}
+		}
+		return t.run(b.Steps, p, leave)
+	})
+}
+
+func (t *translator) declare(variables []parser.Variable, p path, next continuation) plan.Expr {
+	if len(variables) == 0 {
+		return next(p)
+	}
+	d, initial := variables[0], plan.Lit(nil)
+	if d.Initial != nil {
+		initial = t.bind(d.Initial, p)
+	}
+	return t.compute(&d.Name, t.assigned(&d.Name, initial, d.Type), p, func(value plan.Expr) plan.Expr {
+		p := p
+		p.variables = append(slices.Clip(p.variables), variable{d.Name.Normalized(), d.Type, value})
+		return t.declare(variables[1:], p, next)
+	})
+}
+
+// run translates some steps, and continues with next unless they return.
+func (t *translator) run(steps []parser.Step, p path, next continuation) plan.Expr {
+	if len(steps) == 0 {
+		return next(p)
+	}
+	rest := func(p path) plan.Expr { return t.run(steps[1:], p, next) }
+	switch s := steps[0].(type) {
+	case *parser.Block:
+		t.count(s)
+		return t.enterBlock(s, p, rest)
+	case *parser.Assign:
+		return t.assignStep(s, p, rest)
+	case *parser.Branch:
+		condition := t.assigned(s.Condition, t.bind(s.Condition, p), &parser.TypeName{Span: s.Span, Name: "boolean"})
+		return t.attempt(s.Condition, condition, p, func(condition plan.Expr) plan.Expr {
+			return t.choose(condition, t.run(s.Then, p, rest), t.run(s.Else, p, rest))
+		})
+	case *parser.Return:
+		// Postgres converts the value after it has left all blocks, so no handler applies to that.
+		return t.attempt(s, t.bind(s.Value, p), p, func(value plan.Expr) plan.Expr {
+			return t.assigned(s.Value, value, p.Returns)
+		})
+	}
+	t.count(steps[0])
+	return t.discard(steps[0].(*parser.Discard).Values, p, rest)
+}
+
+func (t *translator) assignStep(s *parser.Assign, p path, next continuation) plan.Expr {
+	name, changed := s.Target.Normalized(), p
+	changed.variables, changed.args = slices.Clone(p.variables), slices.Clone(p.args)
+	var target *plan.Expr
+	var typ *parser.TypeName
+	if i := p.variableNamed(name); i >= 0 {
+		target, typ = &changed.variables[i].value, p.variables[i].typ
+	} else if i := p.parameterNamed(name); i >= 0 {
+		target, typ = &changed.args[i], p.Parameters[i].Type
+	} else {
+		t.fail(&s.Target, sqlstate.SyntaxError, "there is no variable %q: add it to DECLARE", name)
+	}
+	return t.compute(s, t.assigned(s.Value, t.bind(s.Value, p), typ), p, func(value plan.Expr) plan.Expr {
+		*target = value
+		return next(changed)
+	})
+}
+
+func (t *translator) discard(values []parser.Expr, p path, next continuation) plan.Expr {
+	if len(values) == 0 {
+		return next(p)
+	}
+	return t.compute(values[0], t.bind(values[0], p), p, func(plan.Expr) plan.Expr {
+		return t.discard(values[1:], p, next)
+	})
+}
+
+func (t *translator) count(at node) {
+	if t.steps++; t.steps > maxSteps {
+		t.fail(at, sqlstate.TooComplex, "the paths through the function have more than %d statements: replace some "+
+			"IF statements with CASE expressions", maxSteps)
+	}
+}
+
+// bind binds an expression with the variables of a path.
+func (t *translator) bind(tree parser.Expr, p path) plan.Expr {
+	t.scope.function = &p.invocation
+	t.replaced = map[parser.Expr]plan.Expr{} // On another path, its names had other values.
+	return t.expr(tree)
+}
+
+// compute is like attempt, but a row also fails for a value that the result does not use.
+func (t *translator) compute(at node, e plan.Expr, p path, use func(plan.Expr) plan.Expr) plan.Expr {
+	if p.handler != nil || t.cannotFail(e, p) {
+		return t.attempt(at, e, p, use)
+	}
+	return t.after(e, t.attempt(at, e, p, use))
+}
+
+// attempt returns the result of a function that continues with the value of e, or with its handler if e fails.
+func (t *translator) attempt(at node, e plan.Expr, p path, use func(plan.Expr) plan.Expr) plan.Expr {
+	t.count(at)
+	if p.handler == nil {
+		return use(e)
+	}
+	value, failures := t.tryCasts(at, e, p)
+	result := use(value)
+	for _, failure := range slices.Backward(failures) {
+		result = t.choose(failure, p.handler(p), result)
+	}
+	return result
+}
+
+// tryCasts returns e with try_cast for the casts that may fail, and the conditions under which these do.
+func (t *translator) tryCasts(at node, e plan.Expr, p path) (_ plan.Expr, failures []plan.Expr) {
+	if t.cannotFail(e, p) {
+		return e, nil
+	}
+	isText := e.Op == plan.OpCast && t.MustTypeOf(e).ID() == arrow.STRING // only its operand may fail
+	if !isText && (e.Op != plan.OpCast || !failsAsInPostgres(t.MustTypeOf(e.Args[0]), t.MustTypeOf(e))) {
+		t.unsupported(at, "in PL/pgSQL, a handler for anything but a cast to a number, a boolean or a uuid")
+	}
+	operand, failures := t.tryCasts(at, e.Args[0], p)
+	e.Args = []plan.Expr{operand}
+	if isText {
+		return e, failures
+	}
+	e.Try = true
+	failure := operand.IsNotNull().And(e.IsNull())
+	if types.IsText(t.MustTypeOf(operand)) {
+		failure = t.failureOfText(e, failure)
+	}
+	return e, append(failures, failure)
+}
+
+// failureOfText returns the condition under which a cast from text fails in Postgres, given that for Sabot. A
+// string that only some servers accept fails its row.
+func (t *translator) failureOfText(cast, failure plan.Expr) plan.Expr {
+	to := t.MustTypeOf(cast)
+	matches := func(pattern string) plan.Expr {
+		return plan.Call("~*", plan.Call("collate", plan.Cast(cast.Args[0], types.String), "C"), pattern)
+	}
+	failure = failure.Or(matches("[^[:ascii:]]")) // Sabot also trims the spaces of Unicode.
+	switch {
+	case types.Is(to, types.UUID):
+		return failure.Or(matches(`\s`))
+	case !types.IsNumeric(to):
+		return failure
+	case arrow.IsFloating(to.ID()): // Postgres refuses an underflow, as in 1e-400.
+		failure = failure.Or(cast.Eq(0).And(matches("^[^e]*[1-9]")))
+	}
+	// Version 16 has added 0x1f and 1_000. The C library decides about 0x1p3, nan(1), -nan and 1e 3.
+	doubtful := `0[xob][0-9a-f_.]+(p[-+]?\d+)?|[\d.e+-]*\d_\d[\d_.e+-]*|nan\(\w*\)|[-+]nan|[\d.]+e\s+[-+]?\d+`
+	if !arrow.IsFloating(to.ID()) && !types.IsInteger(to) { // The limits of the exponent differ too.
+		doubtful += `|[\d.]+e[-+]?0*[1-9]\d{3,}`
+	}
+	if to.ID() == arrow.DECIMAL128 { // It cannot hold NaN, unlike numeric(p, s) in Postgres.
+		doubtful += "|nan"
+	}
+	const message = "cannot tell whether PostgreSQL would accept this spelling of a number, or run the handler"
+	return t.after(t.failIf(matches(`^\s*[-+]?(`+doubtful+`)\s*$`), message, sqlstate.Unsupported), failure)
+}
+
+// failsAsInPostgres reports whether a cast accepts the same values as in Postgres. Otherwise a handler would
+// turn a limit of Sabot, such as a format of dates that it lacks, into a wrong result.
+func failsAsInPostgres(from, to arrow.DataType) bool {
+	if types.IsText(from) {
+		return types.IsNumeric(to) || to.ID() == arrow.BOOL || types.Is(to, types.UUID)
+	}
+	// Other casts between numbers differ for NaN, or in an underflow.
+	return types.IsNumeric(from) && types.IsNumeric(to) && (types.IsInteger(from) || types.IsInteger(to))
+}
+
+// cannotFail reports whether e has a value for every row, given that the parameters and variables do.
+func (t *translator) cannotFail(e plan.Expr, p path) bool {
+	known := slices.Clone(p.args)
+	for _, v := range p.variables {
+		known = append(known, v.value)
+	}
+	return t.IsTotal(algebra.Rewrite(e, func(part plan.Expr) (plan.Expr, bool) {
+		for _, value := range known {
+			if algebra.Equal(part, value) {
+				return plan.Col(t.New("variable", t.MustTypeOf(part))), true
+			}
+		}
+		return part, false
+	}))
+}
+
+func (t *translator) choose(condition, yes, no plan.Expr) plan.Expr {
+	e := plan.If(condition, yes, no)
+	algebra.CheckSize(e)
+	return t.sameType(yes, e)
+}
+
+// after returns a value that computes first, and then equals result.
+func (t *translator) after(first, result plan.Expr) plan.Expr {
+	return t.choose(first.IsNull().IsNotNull(), result, plan.Lit(nil))
+}
+
+// failIf returns a value that fails its row if a condition is true.
+func (t *translator) failIf(condition plan.Expr, message string, state sqlstate.Code) plan.Expr {
+	return t.whereNeeded(plan.Call("assert", plan.If(condition, false, true), message, string(state)))
+}
+
+// assigned converts a value as PL/pgSQL does for a variable or a result. Unlike a cast, that never truncates text.
+func (t *translator) assigned(at node, e plan.Expr, name *parser.TypeName) plan.Expr {
+	resolved := cmp.Or(t.withSourceTypes(name), name)
+	to, err := resolved.Type()
+	t.check(name, sqlstate.UndefinedObject, err)
+	hasLimitedElements := len(resolved.Children) > 0 && resolved.Children[0].Modifiers != nil
+	if from := t.MustTypeOf(e); !assignsLikeCast(from, to) || hasLimitedElements {
+		t.fail(at, sqlstate.Unsupported, "in PL/pgSQL, assigning %s to %s is not supported: cast the value",
+			types.SQLName(from), types.SQLName(to))
+	}
+	switch {
+	case types.CharLength(to) > 0:
+		e = plan.Call("to_varchar", t.cast(at, e, types.String), types.CharLength(to))
+	case types.Is(to, types.Varchar):
+		e = resolved.Fit(t.cast(at, e, types.String))
+	}
+	if resolved.Modifiers != nil { // The type of e does not show all of them, such as that of timestamp(0).
+		return t.expr(&parser.Cast{Span: name.Span, Of: &bound{name.Span, e}, Type: name})
+	}
+	return t.as(e, name)
+}
+
+// assignsLikeCast reports whether an assignment converts a value as a cast does. Between other types, PL/pgSQL
+// goes through their text.
+func assignsLikeCast(from, to arrow.DataType) bool {
+	if from.ID() == arrow.LIST && to.ID() == arrow.LIST {
+		return assignsLikeCast(vector.ElementType(from), vector.ElementType(to))
+	}
+	family, _ := implicitOrder(from)
+	toFamily, _ := implicitOrder(to)
+	isTextual := types.IsText(from) || types.IsText(to)
+	return from.ID() == arrow.NULL || arrow.TypeEqual(from, to) || isTextual || (family != nil && family == toFamily)
+}
+
+// variableNamed returns the index of the innermost variable with a name, or -1.
+func (v *invocation) variableNamed(name string) int {
+	for i, candidate := range slices.Backward(v.variables) {
+		if candidate.name == name {
+			return i
+		}
+	}
+	return -1
+}
