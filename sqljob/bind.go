@@ -67,9 +67,13 @@ func (c catalog) bindWithClock(r *relation, key []string, step time.Duration) (*
 	if r.client.IsFromClient() {
 		b.Check = c.clients.check
 	}
+	bind := b.PlainView
+	if r.isMaterialized() {
+		bind = b.Query
+	}
 	if r.view == nil {
 		q.bound, err = bindInserts(b, r)
-	} else if q.bound, err = b.Query(r.view.Query); err == nil {
+	} else if q.bound, err = bind(r.view.Query); err == nil {
 		q.bound, err = b.Rename(q.bound, r.view.Columns)
 	}
 	if err := c.checkLabels(q, err); err != nil {

@@ -109,7 +109,11 @@ func (c catalog) entryOf(r *relation) (_ binder.Entry, err error) {
 			c.sources[c.tables[key]].relation = r
 		}
 	}
-	return binder.Entry{Table: c.tables[key]}, err
+	entry := binder.Entry{Table: c.tables[key]}
+	if source := c.sources[entry.Table]; source != nil {
+		entry.Excluded = source.excluded
+	}
+	return entry, err
 }
 
 // File implements binder.Catalog.
@@ -142,6 +146,7 @@ type tableSource struct {
 	input     connectors.Source
 	reference plan.TableName
 	described *arrow.Schema
+	excluded  []plan.ExcludedColumn // the columns that a mirror withholds from described
 	rows      *declared.Rows
 	isOpen    bool   // its declaration lists no columns
 	secret    string // of a function that its computed columns call; see secrets
@@ -231,6 +236,7 @@ func (c catalog) sourceTable(name string, src *source, t *declared.Table, ref pl
 	if s.described, err = c.ColumnsOf(s.node(), plan.Hash(fmt.Sprint(t.Columns))); err != nil {
 		return nil, err
 	}
+	s.excluded = c.recordExcluded(s)
 	c.columnsOf = s
 	bind := declaration.Bind
 	if c.revision <= c.Earlier.Revision && planner.IsRereadWhole(s.input) {

@@ -80,6 +80,7 @@ func (c catalog) withNamesOf(e plan.Edition, entry binder.Entry) binder.Entry {
 	if t, ok := c.listings().MirrorOf(spec.Name).Table(spec.Schema, spec.Table); ok {
 		current := sourcedb.CurrentColumns(t, entry.Table.Schema, connectors.IdentityOf(source.described))
 		entry.Names = t.ColumnsIn(e, current)
+		entry.Excluded = t.ExcludedIn(e, entry.Excluded)
 		if c.author().client.IsPlainView() {
 			entry.Names = clientview.OriginalColumns(t, e, current)
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/plan/mirror"
 	"github.com/sabot-stream/sabot/internal/plan/namespace"
+	"github.com/sabot-stream/sabot/internal/rows/schemacodec"
 	"github.com/sabot-stream/sabot/internal/sql/declared"
 )
 
@@ -95,4 +96,28 @@ func (c *compiler) mirroredSource(name, schema, table string) (connectors.Source
 	}
 	spec := &plan.MirrorSpec{Name: name, Role: plan.MirrorQuery, Schema: t.Schema, Table: t.Table}
 	return c.Outline.Node(name).Impl.(*mirror.Mirror).SourceOf(t, plan.MirrorQuery), spec, nil
+}
+
+// recordExcluded returns the excluded columns of a source, and stores their names with its other columns. A
+// revision keeps the columns that it first saw, so that a migration which adds a secret does not make * fail.
+func (c *compiler) recordExcluded(s *tableSource) (known []plan.ExcludedColumn) {
+	spec := s.reference.Mirrored
+	t, _ := c.listings().MirrorOf(spec.Name).Table(spec.Schema, spec.Table)
+	if len(t.Excluded) == 0 {
+		return nil
+	}
+	earlier := c.EarlierInput(s.name)
+	described, err := schemacodec.Decode(earlier.Columns.Schema)
+	isNew := err != nil // ColumnsOf has reported a damaged schema.
+	var names []string
+	for _, column := range t.Excluded {
+		if s.described.HasField(column.Name) {
+			continue // It has just been excluded. The start will notice that, and compile the job again without it.
+		}
+		if isNew || described.HasField(column.Name) || slices.Contains(earlier.Excluded, column.Name) {
+			known, names = append(known, column), append(names, column.Name)
+		}
+	}
+	c.RecordedInput(s.name).Excluded = names
+	return known
 }

@@ -97,7 +97,8 @@ func (d plainViews) hasSameColumns(t plan.Target) bool {
 		was, wasErr := mirror.Find(d.Earlier.MirrorOf(t.Mirror), t.Schema, t.Name)
 		is, err := mirror.Find((&plan.Plan{Mirrors: d.Mirrors}).MirrorOf(t.Mirror), t.Schema, t.Name)
 		isListed := wasErr == nil && err == nil && is.Active()
-		return isListed && slices.Equal(was.Columns, is.Columns) && slices.Equal(was.Types, is.Types)
+		hasSameExcluded := slices.Equal(was.Excluded, is.Excluded)
+		return isListed && slices.Equal(was.Columns, is.Columns) && slices.Equal(was.Types, is.Types) && hasSameExcluded
 	}
 	input := d.clients.named[t.Name]
 	if input == nil || t.Job != "" {

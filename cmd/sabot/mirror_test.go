@@ -92,7 +92,7 @@ func TestMirrorFromInit(t *testing.T) {
 
 	const script = `CREATE MIRROR m FROM (connector = 'postgres', url = '${PGURL}')
 		TO (connector = 'iceberg', url = '{table}') WITH (exclude = 'public.users.password');
-		CREATE MATERIALIZED VIEW v AS SELECT * FROM m.users JOIN m.orders USING (id);
+		CREATE MATERIALIZED VIEW v AS SELECT orders.* FROM m.users JOIN m.orders USING (id);
 		TABLE v`
 	says(t, 0, []string{"sql", "--csv", "-c", script}, "copies nothing", "id,status,amount 1,new,10.00")
 }

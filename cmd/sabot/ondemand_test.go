@@ -239,9 +239,10 @@ func followInit(t *testing.T, variable, url string, exec func(...string)) {
 	j.expect("create materialized view total as select 1; table public.total", "1")
 
 	// The database has the rows of a table that is not captured.
-	j.expect("table shop.users", "1,ada")
+	j.expect("select id, name from shop.users", "1,ada")
 	j.expect("select count(*) from log", "0")
-	j.expect("create materialized view all_users as table users; table shop.users", "1,ada")
+	j.expectError("create materialized view all_users as table users", "which the mirror excludes")
+	j.expect("create materialized view all_users as select id, name from users; select id, name from shop.users", "1,ada")
 	j.expectError("create materialized view shop.lines as table log", "alter table")
 
 	// A dropped table fails only the views that read it.

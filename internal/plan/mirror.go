@@ -173,9 +173,36 @@ func (t MirrorTable) IsOnDemand() bool { return t.Sink == "" }
 // ExcludedColumn is a column that a mirror must not read.
 type ExcludedColumn struct {
 	Name    string `json:"name"`
-	ID      string `json:"id,omitempty"` // as in connectors.Field; empty if the server has none
-	Pattern string `json:"pattern"`      // that has matched it, perhaps under an earlier name
-	After   int    `json:"after"`        // the number of MirrorTable.Columns that precede it
+	ID      string `json:"id,omitempty"`   // as in connectors.Field; empty if the server has none
+	Pattern string `json:"pattern"`        // that has matched it, perhaps under an earlier name
+	After   int    `json:"after"`          // the number of MirrorTable.Columns that precede it
+	Type    string `json:"type,omitempty"` // as in Column; empty if the connector cannot read the column
+}
+
+// Field describes the column for queries. One that the connector cannot read counts as text.
+func (c ExcludedColumn) Field() arrow.Field {
+	t, err := types.FromArrowName(c.Type)
+	if err != nil {
+		t = types.String
+	}
+	return arrow.Field{Name: c.Name, Type: t, Nullable: true}
+}
+
+// WithExcluded returns an item for each column of a table, in the order of its database, given those for
+// the columns that the mirror reads.
+func WithExcluded[T any](included []T, excluded []ExcludedColumn, itemOf func(ExcludedColumn) T) []T {
+	if len(excluded) == 0 {
+		return included
+	}
+	var all []T
+	next := 0
+	for _, c := range excluded {
+		for ; next < min(c.After, len(included)); next++ {
+			all = append(all, included[next])
+		}
+		all = append(all, itemOf(c))
+	}
+	return append(all, included[next:]...)
 }
 
 // MirrorRole is the purpose of a node that belongs to a mirror.

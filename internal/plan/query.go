@@ -134,6 +134,8 @@ type Input struct {
 	Table    string      `json:"table,omitzero"` // as in Scan; empty unless a query reads it as a stream
 	// Derived maps a column of a captured table to the columns with other names that are computed from it.
 	Derived map[string][]string `json:"derived,omitempty"`
+	// Excluded names the columns that a mirror withholds from Columns, and that existed when it was described.
+	Excluded []string `json:"excluded,omitempty"`
 	// Widened is Columns.Schema with the columns that later revisions read from the same source. It
 	// is nil if there are none, and in a stored plan.
 	Widened []byte `json:"-"`

@@ -222,6 +222,17 @@ func (t MirrorTable) ColumnsIn(e Edition, current []string) []string {
 	return names
 }
 
+// ExcludedIn returns those of some excluded columns that existed in an edition, with the names that they had.
+// A column that is added later must not make the * of an earlier statement fail.
+func (t MirrorTable) ExcludedIn(e Edition, current []ExcludedColumn) (known []ExcludedColumn) {
+	for _, c := range current {
+		if _, c.Name = t.ColumnsFormerly[c.Name].In(e, "", c.Name); c.Name != "" {
+			known = append(known, c)
+		}
+	}
+	return known
+}
+
 // HasLostName reports whether a node of p reads a mirrored table, and a rename has since given the
 // name of that table, or of a column in use, to another one. The statements that follow the rename
 // would find the wrong values under that name in the stored rows.

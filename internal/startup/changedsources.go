@@ -153,6 +153,15 @@ func (a *analysis) sourceRejections() (all []*pb.Rejection) {
 	return all
 }
 
+// isExcluded reports whether a mirror withholds a column from a source.
+func isExcluded(p *plan.Plan, source *plan.Node, column string) bool {
+	if source.Mirror == nil {
+		return false
+	}
+	t, _ := p.MirrorOf(source.Mirror.Name).Table(source.Mirror.Schema, source.Mirror.Table)
+	return slices.ContainsFunc(t.Excluded, func(c plan.ExcludedColumn) bool { return c.Name == column })
+}
+
 // findChangedColumns returns a rejection for each column in use that a migration has renamed or
 // retyped, if the plan no longer fits its tables. An edit would fail before any reader could report it.
 func (a *analysis) findChangedColumns() (all []*pb.Rejection) {
@@ -168,6 +177,8 @@ func (a *analysis) findChangedColumns() (all []*pb.Rejection) {
 			cause, change := pb.Rejection_CHANGED_TABLE, "has been renamed"
 			if source.Schema.HasField(f.Name) {
 				cause, change = pb.Rejection_RETYPED_COLUMN, "has changed its type"
+			} else if isExcluded(a.input.Plan, source.Node, f.Name) {
+				change = "has been excluded"
 			}
 			text := fmt.Sprintf("column %q of table %q %s", f.Name, source.Node.TableName(), change)
 			all = append(all, &pb.Rejection{Operator: was.Name, Cause: cause, Column: f.Name, Error: text})

@@ -83,7 +83,7 @@ func TestFailures(t *testing.T) {
 		"columns":   {strings.Replace(copyJob, "(n int)", "", 1), "statement error\nTABLE v", `CREATE TABLE "t"`},
 		"mirrored":  {mirrorJob, "query\nTABLE v", "begin the test with CREATE TABLE m.t ("},
 		"no key":    {mirrorJob, "statement ok\nCREATE TABLE m.t (n int)", "needs the key of m.app.t"},
-		"excluded":  {mirrorJob, "statement ok\nCREATE TABLE m.t (k int PRIMARY KEY, n int)", `no column "n"`},
+		"excluded":  {mirrorJob, "statement ok\nCREATE TABLE m.t (k int PRIMARY KEY, n int)", "which the mirror excludes"},
 		"option":    {strings.Replace(copyJob, "url", "ulr", 1), "", "ulr"},
 	} {
 		t.Run(name, func(t *testing.T) {

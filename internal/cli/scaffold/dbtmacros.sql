@@ -110,7 +110,11 @@
   {% if existing and existing.is_table and run_query("select 1 from pg_class where relreplident <> 'n' and oid = "
       ~ sabot_literal(this.include(database=false)) ~ '::regclass') %}
     {# The mirror may exclude some columns. #}
-    {% set visible, compared = adapter.get_columns_in_relation(this) | map(attribute='quoted') | list, ['1'] %}
+    {% set visible, compared = [], ['1'] %}
+    {% for row in run_query("select attname from pg_attribute where has_column_privilege(attrelid, attnum, 'select') "
+        ~ 'and attrelid = ' ~ sabot_literal(this.include(database=false)) ~ '::regclass') %}
+      {% do visible.append(adapter.quote(row[0])) %}
+    {% endfor %}
     {% for name in names if name in visible or adapter.quote(name | lower) in visible %}
       {% do compared.append(name ~ '::text') %}
     {% endfor %}

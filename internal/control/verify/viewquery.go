@@ -353,7 +353,7 @@ func (r *relation) sql(db rowhash.Querier, reader *relation) string {
 		names = clientview.OriginalColumns(r.listed, reader.edition, r.listed.Columns)
 	}
 	if r.query == nil {
-		return db.TableSQL(r.index, names)
+		return withExcluded(db.TableSQL(r.index, names), names, r.listed.ExcludedIn(reader.edition, r.listed.Excluded))
 	}
 	if slices.Equal(names, r.listed.Columns) {
 		return r.alias()

@@ -10,6 +10,8 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/zeebo/xxh3"
 
+	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/plan"
 )
@@ -82,12 +84,17 @@ func (m *Mirror) excludedColumns(listed connectors.ListedTable, predecessors []p
 		patterns[name] = m.excludedBy(listed.Name, name, id, object, predecessors)
 	}
 	excludeGenerated(listed.GeneratedFrom, patterns)
+	fields := batch.NormalizeSchema(listed.Schema).Fields()
 	included := 0
 	for i, name := range names {
 		id, _ := identity.IDOf(name)
 		if pattern := patterns[name]; pattern != "" {
-			excluded = append(excluded, plan.ExcludedColumn{Name: name, ID: id, Pattern: pattern, After: included})
-		} else if i < listed.Schema.NumFields() {
+			c := plan.ExcludedColumn{Name: name, ID: id, Pattern: pattern, After: included}
+			if i < len(fields) {
+				c.Type = types.ArrowName(fields[i].Type)
+			}
+			excluded = append(excluded, c)
+		} else if i < len(fields) {
 			included++
 		}
 	}

@@ -115,6 +115,13 @@ func columnsOf(t plan.MirrorTable) []object {
 			all[i].id = t.ID + t.ColumnIDs[i]
 		}
 	}
+	for _, c := range t.Excluded {
+		o := object{objectName: objectName{name: c.Name}, formerly: t.ColumnsFormerly[c.Name]}
+		if t.ID != "" && c.ID != "" {
+			o.id = t.ID + strings.TrimPrefix(c.ID, t.ID)
+		}
+		all = append(all, o)
+	}
 	return all
 }
 

@@ -91,6 +91,8 @@ type Table struct {
 	Schema *arrow.Schema
 	Key    []string // the primary key; nil: none
 	OID    uint32   // in the catalog of a session; may be 0
+	// Numbers has the number of each column in that catalog. It is nil if they count from 1 without gaps.
+	Numbers []int `json:",omitzero"`
 	// ID identifies the rows of a table of a job, and ColumnID the values of one of its columns. If ColumnID
 	// is nil, the name does.
 	ID       string

@@ -18,7 +18,10 @@ func (n *Node) Origin(column string) (_ *Table, index int) {
 			column = n.Exprs[i].Column
 		}
 		if n.Op == ScanOp {
-			return n.Table, n.Table.Schema.FieldIndices(column)[0]
+			if found := n.Table.Schema.FieldIndices(column); found != nil { // see Withhold for the others
+				return n.Table, found[0]
+			}
+			break
 		}
 		i := slices.IndexFunc(n.Inputs, func(in *Node) bool { return in.Has(column) })
 		if i < 0 {

@@ -137,6 +137,8 @@ func (k *block) arguments(tree *parser.Call, inner clause) call {
 	switch {
 	case c.agg.Func == plan.MinAgg, c.agg.Func == plan.MaxAgg:
 		c.args = mapped(c.args, k.asText)
+	case c.agg.Func == plan.CountAgg && !tree.Distinct:
+		c.args = mapped(c.args, k.presenceOf)
 	case signature.ByTime:
 		c = k.byEventTime(c)
 	case c.agg.Func == plan.QuantileAgg:

@@ -47,6 +47,9 @@ type Entry struct {
 	SystemColumns int
 	// Names replaces the name of each column of Table, unless it is nil. An empty name hides its column.
 	Names []string
+	// Excluded has the columns that a mirror withholds from Table. A query may name them, but fails if its
+	// result depends on one.
+	Excluded []plan.ExcludedColumn
 	// Choose returns those of the relation's columns that the query may see, in the order of *. Names
 	// that the relation lacks are ignored. It may be nil.
 	Choose func(columns []string) []string
@@ -153,6 +156,8 @@ type Binder struct {
 	work                  int                    // the number of query blocks so far
 	viewHeight            int                    // the sum of the heights of the views that are being bound
 	literalZone           string                 // see writtenIn; empty: the zone of the session
+
+	excluded map[string]string // by column of a scan: the error for a result that depends on it
 
 	lowerBounds map[string]lowerBound // by column; see boundOf
 	vectorCasts []arrow.DataType      // the array types to which vectors have been cast

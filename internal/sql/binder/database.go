@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
-	"slices"
 	"strings"
 
 	"github.com/sabot-stream/sabot/arrow/sqlstate"
@@ -35,9 +34,6 @@ func (o Origin) Explain(err error) *parser.Error {
 	state, cause := sqlstate.Unsupported, err.Error()
 	if e, ok := errors.AsType[*parser.Error](err); ok {
 		state, cause = e.State, e.Message
-	}
-	if state == sqlstate.UndefinedColumn {
-		cause += ", which the mirror may exclude"
 	}
 	message := fmt.Sprintf("the database's %s cannot be used: %s. %s", o.Object, strings.TrimSpace(cause), o.Remedy)
 	return &parser.Error{State: state, Message: message}
@@ -103,17 +99,6 @@ func (v *View) identity() any {
 		return v.Origin.ID
 	}
 	return v.Query
-}
-
-// named applies Entry.Names to the scan of a table.
-func (t table) named(names []string) table {
-	for i, name := range names {
-		t.columns[i].Name = name
-	}
-	if names != nil {
-		t.columns = slices.DeleteFunc(t.columns, func(o Output) bool { return o.Name == "" })
-	}
-	return t
 }
 
 // zoneSetting binds current_setting where there is no session.

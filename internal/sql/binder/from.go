@@ -97,15 +97,8 @@ func (b *Binder) tableRef(f *parser.TableRef, outer *scope) source {
 	}
 	entry, err := b.env.Catalog.Relation(f.Name)
 	b.check(f, sqlstate.UndefinedTable, err)
-	if entry.Table != nil && entry.Choose != nil {
-		s := b.scan(entry.Table, name, parser.Alias{}, entry.Names...)
-		t := s.names.tables[0]
-		t.columns = entry.chosen(t.columns)
-		s.names = b.aliased(t, f.Alias)
-		return s
-	}
 	if entry.Table != nil {
-		return b.scan(entry.Table, name, f.Alias, entry.Names...).hiding(entry.SystemColumns)
+		return b.scanEntry(entry, name, f.Alias).hiding(entry.SystemColumns)
 	}
 	if entry.View.Problem != nil {
 		b.refuse(entry.View.Origin, f, entry.View.Problem)
@@ -168,8 +161,8 @@ func (b *Binder) copyOf(r Relation) Relation {
 	return r
 }
 
-// scan reads a table. Any columns are as in Entry.Names.
-func (b *Binder) scan(t *algebra.Table, name string, alias parser.Alias, columns ...string) source {
+// scan reads a table.
+func (b *Binder) scan(t *algebra.Table, name string, alias parser.Alias) source {
 	n, names := b.Scan(t), table{name: name}
 	b.noteCollation(t.Collation)
 	for _, e := range n.Exprs {
@@ -187,7 +180,7 @@ func (b *Binder) scan(t *algebra.Table, name string, alias parser.Alias, columns
 		n.Exprs, b.procTimes[clock.Name] = slices.Delete(n.Exprs, i, i+1), true
 		n = n.Extend(b.Convert(clock, b.Type(clock.Name)).As(clock.Name))
 	}
-	return source{node: n, names: b.aliased(names.named(columns), alias)}
+	return source{node: n, names: b.aliased(names, alias)}
 }
 
 func (b *Binder) join(j *parser.Join, outer, lateral *scope) source {

@@ -173,12 +173,11 @@ func (k *block) groupingCall(c *parser.Call) plan.Expr {
 func (k *block) aggregate() {
 	g := &k.grouping
 	k.addGroupedSets()
-	k.addDependentKeys()
+	aggs := k.addDependentKeys()
 	columns := []string{}
 	for _, key := range g.keys {
 		columns = append(columns, k.column(key.at, key.name, key.expr))
 	}
-	var aggs []plan.Agg
 	for _, c := range g.calls {
 		aggs = append(aggs, k.columnsFor(c))
 	}
@@ -222,7 +221,8 @@ func (k *block) maskOf(m mask, set []int) (bits int32) {
 }
 
 // addDependentKeys groups by the other columns of a table if every grouping set has its primary key.
-func (k *block) addDependentKeys() {
+// For an excluded column, it returns an aggregate instead, which counts only if the result needs it.
+func (k *block) addDependentKeys() (aggs []plan.Agg) {
 	g := &k.grouping
 	isLacking := func(column string) bool {
 		key := g.index(plan.Col(column))
@@ -237,10 +237,15 @@ func (k *block) addDependentKeys() {
 			if g.index(e) >= 0 || k.mentions[c.Column] == nil {
 				continue
 			}
+			if k.excluded[c.Column] != "" {
+				aggs = append(aggs, plan.Agg{Func: plan.MaxAgg, Column: c.Column, Name: c.Column})
+				continue
+			}
 			for i := range g.sets {
 				g.sets[i] = append(g.sets[i], len(g.keys))
 			}
 			g.keys = append(g.keys, item{c.Name, e, g.keys[0].at})
 		}
 	}
+	return aggs
 }

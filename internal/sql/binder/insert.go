@@ -76,7 +76,7 @@ func (b *Binder) Insert(q *parser.Query, t Target) (r Relation, err error) {
 	}
 	out := k.outputs(items)
 	out.Node, out.Order = k.node, r.result().Order
-	return out, nil
+	return b.withoutExcluded(q, out), nil
 }
 
 // defaultOf returns the default value of a column.

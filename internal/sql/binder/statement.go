@@ -22,12 +22,23 @@ func New(env Env, source string) *Binder {
 	b.bindUserTable = (*Binder).userTable
 	b.jsonCollations = map[string]string{}
 	b.lowerBounds = map[string]lowerBound{}
+	b.excluded = map[string]string{}
 	b.writtenIn(env.LiteralZone)
 	return b
 }
 
 // Query binds a query.
 func (b *Binder) Query(q *parser.Query) (r Relation, err error) {
+	defer parser.Catch(&err)
+	if r, err = b.PlainView(q); err != nil {
+		return r, err
+	}
+	return b.withoutExcluded(q, r), nil
+}
+
+// PlainView is like Query for a view that its readers inline. The result may depend on excluded columns, so
+// it only serves to describe the view.
+func (b *Binder) PlainView(q *parser.Query) (r Relation, err error) {
 	defer parser.Catch(&err)
 	b.noteBareNames(q)
 	b.noteCollations(q)
@@ -44,9 +55,9 @@ func (b *Binder) QueryPage(q *parser.Query) (r Relation, page Page, err error) {
 	// The caller stops only after a whole batch, which would be thousands of external calls.
 	canStopEarly := r.result().Order == nil && !r.Node.EndsInCalls()
 	if !q.WithTies && (canStopEarly || page.Limit < 0) {
-		return r.result(), page, nil
+		return b.withoutExcluded(q, r.result()), page, nil
 	}
-	return b.limited(q, r, page).result(), Page{Limit: -1}, nil
+	return b.withoutExcluded(q, b.limited(q, r, page).result()), Page{Limit: -1}, nil
 }
 
 // Computed binds a computed column of a table. Columns has a named expression for each field of the table,

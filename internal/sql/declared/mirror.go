@@ -93,17 +93,23 @@ func SplitMirrored(name []parser.Ident) (mirror string, table connectors.TableNa
 	return name[0].Normalized(), table, true
 }
 
+// ListedTable is a table in the database of a mirror.
+type ListedTable struct {
+	*Table
+	Excluded []plan.ExcludedColumn // the columns that Table lacks
+}
+
 // ListTable finds a table in the mirror's database, for a query outside of a job. It does I/O, but
 // changes nothing.
-func (m *Mirror) ListTable(ctx context.Context, env connectors.Env, name connectors.TableName) (*Table, error) {
+func (m *Mirror) ListTable(ctx context.Context, env connectors.Env, name connectors.TableName) (ListedTable, error) {
 	planner, err := mirror.New(m.Name, m.From, m.To, m.Options)
 	if err != nil {
-		return nil, err
+		return ListedTable{}, err
 	}
 	req := connectors.TablesRequest{Env: env, Mirror: m.Name, Matches: planner.Matches}
 	listed, err := m.From.Tables(dryrun.With(ctx, nil), req)
 	if err != nil {
-		return nil, err
+		return ListedTable{}, err
 	}
 	// A query needs no change log. Decide finds the excluded columns only for a table without a
 	// problem.
@@ -115,12 +121,13 @@ func (m *Mirror) ListTable(ctx context.Context, env connectors.Env, name connect
 	tables := planner.Decide(mirror.Facts{Listed: listed, Taken: map[string]string{}})
 	t, err := mirror.Find(mirror.Describe(m.Name, tables), name.Schema, name.Table)
 	if err != nil {
-		return nil, err
+		return ListedTable{}, err
 	}
 	if !t.Active() {
-		return nil, fmt.Errorf("mirror %q would set aside table %s: %s", m.Name, t.Name(), t.Problem)
+		return ListedTable{}, fmt.Errorf("mirror %q would set aside table %s: %s", m.Name, t.Name(), t.Problem)
 	}
-	return MirroredTable("", parser.Span{}, t.Table, planner.SourceOf(t, plan.MirrorQuery))
+	table, err := MirroredTable("", parser.Span{}, t.Table, planner.SourceOf(t, plan.MirrorQuery))
+	return ListedTable{table, t.Excluded}, err
 }
 
 // MirroredTable returns the table through which a query at a position reads a source of a mirror.

@@ -24,6 +24,7 @@ type Relation struct {
 	Columns       *arrow.Schema
 	Key           []string
 	NotNull       []int
+	Excluded      []string          // the columns that a mirror withholds, for which nobody has a privilege
 	Defaults      []string          // by column, in SQL; may be nil
 	Query         string            // of a view; empty if it has none, or the user may not see it
 	Comments      map[string]string // by column; its own is under ""

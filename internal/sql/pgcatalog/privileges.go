@@ -1,6 +1,7 @@
 package pgcatalog
 
 import (
+	"fmt"
 	"maps"
 	"slices"
 
@@ -20,8 +21,23 @@ func (c call) relationPrivilege(argument int) plan.Expr {
 	return c.isAmong(c.byRelation(argument, func(r *Relation) any { return arrayOf(r.privileges()) }))
 }
 
-func tablePrivilege(c call) plan.Expr  { return c.relationPrivilege(len(c.args) - 2) }
-func columnPrivilege(c call) plan.Expr { return c.relationPrivilege(len(c.args) - 3) }
+func tablePrivilege(c call) plan.Expr { return c.relationPrivilege(len(c.args) - 2) }
+
+func columnPrivilege(c call) plan.Expr {
+	table, column := len(c.args)-3, len(c.args)-2
+	excluded := mapping{}
+	for _, r := range c.relations {
+		for _, name := range r.Excluded {
+			var key any = r.number(name)
+			if c.isName(column) {
+				key = name
+			}
+			excluded.add(fmt.Sprint(r.oid, " ", key), true)
+		}
+	}
+	oid := c.byRelation(table, func(r *Relation) any { return r.oid })
+	return plan.If(excluded.at(oid, c.args[column]).IsNull(), c.relationPrivilege(table), false)
+}
 
 // byObject returns a value of the object that precedes the privileges. Its row has its OID, and its
 // name in the given column. As in Postgres, an unknown name is an error, but an unknown OID is not.

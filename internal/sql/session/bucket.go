@@ -53,6 +53,7 @@ func (s *snapshot) entryOf(found jobRelation) (entry binder.Entry, err error) {
 		entry.View = s.databasesOf(found.catalog).View(found.named.Target)
 	case namespace.Table:
 		entry.Table, err = s.tableOfMirror(s.ctx, found)
+		entry.Excluded = excludedFrom(found.catalog.Plan, found.named.Target)
 	default:
 		entry.Table, err = s.tableOfView(s.ctx, found)
 	}

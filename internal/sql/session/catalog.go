@@ -104,8 +104,8 @@ func (s *snapshot) Relation(name []parser.Ident) (binder.Entry, error) {
 		if entry, found, err := s.systemTable(name); found {
 			return entry, err
 		}
-		if t, err := s.mirroredTable(name); t != nil || err != nil {
-			return binder.Entry{Table: t}, err
+		if entry, err := s.mirroredTable(name); entry.Table != nil || err != nil {
+			return entry, err
 		}
 	}
 	if found, err := s.findToRead(s.ctx, name); found.named != nil || err != nil {

@@ -105,10 +105,13 @@ func (l jobListing) relations(ctx context.Context) (all []pgcatalog.Relation) {
 func (l jobListing) describe(ctx context.Context, r *namespace.Relation) (d pgcatalog.Relation) {
 	switch r.Kind {
 	case namespace.Table:
-		t := l.Tables[r.Target]
-		d = pgcatalog.Relation{Kind: "table", Columns: t.Schema, Key: t.Key, Uncapturable: t.Problem != ""}
+		t, excluded := l.Tables[r.Target], excludedFrom(l.Plan, r.Target)
+		d = pgcatalog.Relation{Kind: "table", Columns: listedColumns(t, excluded), Key: t.Key, Uncapturable: t.Problem != ""}
+		for _, c := range excluded {
+			d.Excluded = append(d.Excluded, c.Name)
+		}
 		for _, column := range t.Key {
-			d.NotNull = append(d.NotNull, t.Schema.FieldIndices(column)...)
+			d.NotNull = append(d.NotNull, d.Columns.FieldIndices(column)...)
 		}
 	case namespace.DatabaseView:
 		return l.describeDatabaseView(r)

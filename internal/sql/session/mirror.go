@@ -15,6 +15,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/plan/mirror"
 	"github.com/sabot-stream/sabot/internal/sql/algebra"
+	"github.com/sabot-stream/sabot/internal/sql/binder"
 	"github.com/sabot-stream/sabot/internal/sql/declared"
 	"github.com/sabot-stream/sabot/internal/sql/published"
 	"github.com/sabot-stream/sabot/view"
@@ -37,27 +38,40 @@ func (x *execution) createMirror(c *parser.CreateMirror) error {
 	return nil
 }
 
-// mirroredTable returns the current rows of a table in the database of a mirror, or nil if the name
-// means something else. Clients see no mirrors, because these would open a whole database to them.
-func (s *snapshot) mirroredTable(name []parser.Ident) (*algebra.Table, error) {
+// mirroredTable returns the current rows of a table in the database of a mirror, or the zero value if
+// the name means something else. Clients see no mirrors, because these would open a whole database to them.
+func (s *snapshot) mirroredTable(name []parser.Ident) (entry binder.Entry, err error) {
 	mirror, table, ok := declared.SplitMirrored(name)
 	m := s.db.mirrors[mirror]
 	if !ok || m == nil || !s.access.isOwner() {
-		return nil, nil
+		return entry, nil
 	}
 	input := fmt.Sprintf("the mirror %q", mirror)
 	if err := s.checkFollowable(input); err != nil {
-		return nil, err
+		return entry, err
 	}
-	t, err := fetch(s.execution, [2]any{m, table}, func() (*declared.Table, error) {
+	t, err := fetch(s.execution, [2]any{m, table}, func() (declared.ListedTable, error) {
 		s.watch(always)
 		return m.ListTable(s.ctx, s.env(), table)
 	})
 	if err != nil {
 		s.check(0)
-		return nil, s.inputFailed(input, err)
+		return entry, s.inputFailed(input, err)
 	}
-	return s.externalTable(t)
+	entry.Excluded = t.Excluded
+	entry.Table, err = s.externalTable(t.Table)
+	return entry, err
+}
+
+// excludedFrom returns the columns that a mirror of a job withholds from one of its tables.
+func excludedFrom(p *plan.Plan, table plan.Target) []plan.ExcludedColumn {
+	t, _ := p.MirrorOf(table.Mirror).Table(table.Schema, table.Name)
+	return t.Excluded
+}
+
+// listedColumns returns the columns of a mirror's table in pg_catalog, which has the excluded ones too.
+func listedColumns(t *view.MirroredTable, excluded []plan.ExcludedColumn) *arrow.Schema {
+	return arrow.NewSchema(plan.WithExcluded(t.Schema.Fields(), excluded, plan.ExcludedColumn.Field), nil)
 }
 
 func errNotAView(t *view.MirroredTable) error {
@@ -90,7 +104,14 @@ func (x *execution) tableOfMirror(ctx context.Context, found jobRelation) (*alge
 			}
 		}
 	}
-	return published.MirroredTable(t, scan), x.checkOnce(job, t.Name)
+	table := published.MirroredTable(t, scan)
+	if excluded := excludedFrom(found.catalog.Plan, found.named.Target); excluded != nil {
+		listed := listedColumns(t, excluded)
+		for _, f := range t.Schema.Fields() {
+			table.Numbers = append(table.Numbers, listed.FieldIndices(f.Name)[0]+1)
+		}
+	}
+	return table, x.checkOnce(job, t.Name)
 }
 
 func (x *execution) explainNotStored(job string, t *view.MirroredTable, reason error) error {

@@ -42,6 +42,9 @@ func columnsOf(b *binder.Binder, r binder.Relation) (columns []Column) {
 		if t, index := r.Node.Origin(o.Column); t != nil {
 			if t.OID != 0 {
 				c.Table, c.Number = t.OID, uint16(index+1)
+				if t.Numbers != nil {
+					c.Number = uint16(t.Numbers[index])
+				}
 			}
 			if modifier, ok := t.TypeModifiers[t.Schema.Field(index).Name]; ok {
 				c.Modifier = &modifier

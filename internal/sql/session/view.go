@@ -31,7 +31,11 @@ func (x *execution) createView(ctx context.Context, c *parser.CreateView) (tag s
 		env.Now = x.now
 	}
 	b := catalog.binderFor(env)
-	query, err := b.Query(c.Query)
+	bind := b.PlainView
+	if c.Materialized {
+		bind = b.Query
+	}
+	query, err := bind(c.Query)
 	if err == nil {
 		query, err = b.Rename(query, c.Columns)
 	}

@@ -58,7 +58,7 @@ func Describe(m plan.Mirror, schema, name string) (_ *Description, err error) {
 			panic(problem(sqlstate.TooComplex, "it is too complex to compile"))
 		}
 	}
-	r, err := b.Query(view.Query)
+	r, err := b.PlainView(view.Query)
 	if err != nil {
 		return nil, withoutPosition(err)
 	}
@@ -87,5 +87,6 @@ func listedTable(t plan.MirrorTable) (binder.Entry, error) {
 		}
 		fields = append(fields, arrow.Field{Name: t.Columns[i], Type: typ, Nullable: true})
 	}
-	return binder.Entry{Table: &algebra.Table{Name: t.Table, Schema: arrow.NewSchema(fields, nil), Key: t.Key}}, nil
+	table := &algebra.Table{Name: t.Table, Schema: arrow.NewSchema(fields, nil), Key: t.Key}
+	return binder.Entry{Table: table, Excluded: t.Excluded}, nil
 }

@@ -29,7 +29,6 @@ type scope struct {
 	callers    []string              // the owners of the enclosing functions and materialized view
 	within     connectors.Definition // zero unless the text is a definition
 	isOfClient bool                  // the text is the statement of a client
-	query      *parser.Query         // of the definition; may be nil
 	depth      int                   // the number of enclosing definitions
 }
 
@@ -57,11 +56,6 @@ func (s scope) inside(d plan.MirrorDefinition) scope {
 	return s
 }
 
-func (s scope) withQuery(q *parser.Query) scope {
-	s.query = q
-	return s
-}
-
 // schemas returns those in which to look for a name, whose own schema may be empty.
 func (s scope) schemas(schema string) []string {
 	if schema == "" {
@@ -84,9 +78,6 @@ func (s scope) Relation(name []parser.Ident) (binder.Entry, error) {
 			}
 		}
 		if t, ok := s.mirror.Table(schema, own); ok {
-			if err := s.checkExcluded(t); err != nil {
-				return binder.Entry{}, err
-			}
 			return s.read(s.mirror.TargetOf(t))
 		}
 		if d, ok := s.mirror.View(schema, own); ok {
@@ -138,7 +129,7 @@ func (s scope) mayReadInputs(d plan.MirrorDefinition, seen map[string]bool) bool
 func (s scope) view(d plan.MirrorDefinition) *binder.View {
 	view := &binder.View{Source: d.SQL, Origin: originOf(d)}
 	view.Query, view.Problem = parse[*parser.Query](s.checked(d))
-	view.Catalog = s.inside(d).withQuery(view.Query)
+	view.Catalog = s.inside(d)
 	return view
 }
 
@@ -241,7 +232,6 @@ func (s scope) function(d plan.MirrorDefinition) *binder.Function {
 	f := &binder.Function{Source: d.SQL, Catalog: s.inside(d), Origin: originOf(d)}
 	f.CreateFunction, f.Problem = parse[*parser.CreateFunction](s.checked(d))
 	if f.Problem == nil && f.Language == parser.LanguageSQL {
-		f.Catalog = s.inside(d).withQuery(f.Query)
 		return f
 	}
 	if f.Problem == nil {

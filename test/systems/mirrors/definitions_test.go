@@ -94,6 +94,7 @@ func TestDefinitionsOfTheDatabase(t *testing.T) {
 	t.Parallel()
 	t.Run("meaning", func(t *testing.T) { testMeaningOfDefinitions(t, server) })
 	t.Run("refusals", func(t *testing.T) { testRefusedDefinitions(t, server) })
+	t.Run("excluded columns", func(t *testing.T) { testExcludedColumnsInQueries(t, server) })
 	t.Run("renames", func(t *testing.T) { testRenamesAtTheSource(t, server) })
 	t.Run("zones", func(t *testing.T) { testDefaultZones(t, server) })
 	t.Run("layers", func(t *testing.T) { testLayersOfARestrictedOwner(t, server) })
@@ -260,11 +261,11 @@ func testRefusedDefinitions(t *testing.T, server *servertest.Postgres) {
 	r.start()
 	for query, phrase := range map[string]string{
 		"table calls":       "function public.looped cannot be used: it is written in PL/pgSQL with a loop. Rewrite it",
-		"table logins":      "view public.logins cannot be used",
+		"table logins":      excludesPassword,
 		"table derived":     "the mirror excludes its column password",
-		"select guess('x')": "may mean the column password of public.users",
-		"select probe('x')": "it reads whole rows of public.users",
-		"table whole":       "it reads whole rows of public.users",
+		"select guess('x')": excludesPassword,
+		"select probe('x')": excludesPassword,
+		"table whole":       excludesPassword,
 		"table custom":      "the operator public.= belongs",
 		"select late()":     "it overloads the function of another role",
 		"table lowered":     "it calls a function that the mirror does not list",
@@ -283,7 +284,7 @@ func testRefusedDefinitions(t *testing.T, server *servertest.Postgres) {
 		r.expectError(query, phrase)
 		r.expectError("create materialized view meters.v as "+query, phrase)
 	}
-	r.expect("select viewname from pg_views where schemaname = 'public'", "honest invoker summed")
+	r.expect("select viewname from pg_views where schemaname = 'public'", "honest invoker logins summed whole")
 	r.expect("table honest", "1")
 	r.expectError("select total()", "there is no function", "meters.script")
 
@@ -367,17 +368,19 @@ func testDirectReads(t *testing.T, server *servertest.Postgres) {
 	r.connectServer()
 	r.expect("table log", "a a")
 	r.expect("select count(*) from orders", "3")
-	r.expect("select u.*, cents from users u join orders o on o.who = u.id where cents > 200", "1,Ann,250 2,Bob,900")
+	r.expect("select u.id, name, cents from users u join orders o on o.who = u.id where cents > 200",
+		"1,Ann,250 2,Bob,900")
 	r.expect(strings.Join(slices.Repeat([]string{"(select line from log limit 1)"}, 6), " union "), "a")
-	r.expect("table users", "1,Ann 2,Bob", "meters/public.users")
-	r.expectError("select password from users", "there is no column")
+	r.expect("select id, name from users", "1,Ann 2,Bob", "meters/public.users")
+	r.expectError("select password from users", excludesPassword)
 	r.expectError("table public.orders", "there is no", "meters.script")
 
 	// The job has not seen this migration yet.
 	r.from.Exec("alter table users drop name; alter table users rename password to name")
-	r.expectError("table users", "has changed")
+	r.expectError("select name from users", "has changed")
 	r.run()
-	r.expect("table users", "1 2")
+	r.expectError("select name from users", "which the mirror excludes")
+	r.expect("select id from users", "1 2")
 }
 
 func testLimitsOfDefinitions(t *testing.T, server *servertest.Postgres) {

@@ -97,8 +97,8 @@ func editOnDemand(r *mirrorRig, exec func(...string), expectCaptured func(tables
 	r.runWith()
 	expectCaptured()
 	schema := r.ask("select schemaname from pg_tables where tablename = 'users'")
-	r.expect(listColumns, "log.line orders.cents orders.id orders.note orders.who users.id users.name")
-	r.expect(listColumns, "users.id users.name", "meters/"+schema+".users")
+	r.expect(listColumns, "log.line orders.cents orders.id orders.note orders.who users.id users.name users.password")
+	r.expect(listColumns, "users.id users.name users.password", "meters/"+schema+".users")
 	r.expectError("table meters.orders", "create a materialized view")
 	r.expectError("select count(*) from meters.orders", "no view reads table "+schema+".orders")
 	r.expectError("table meters.log", "alter table")
@@ -145,7 +145,7 @@ func editOnDemand(r *mirrorRig, exec func(...string), expectCaptured func(tables
 	r.await(func() string {
 		got := r.ask(listColumns) + " " + r.ask("table meters.total")
 		if got == "carts.id log.line log.n orders.cents orders.id orders.note orders.paid orders.who "+
-			"users.id users.name 108" {
+			"users.id users.name users.password 108" {
 			return ""
 		}
 		return got

@@ -138,6 +138,7 @@ func checkGeneratedSecrets(r *mirrorRig, exec func(...string), definitions ...st
 	for _, d := range append(definitions, "twice int generated always as (2 * id) stored") {
 		exec("alter table users add " + d)
 	}
-	r.runWith("people as table users")
+	r.expectRefused("hints as select hint from users", `the column "hint" of table users, which the mirror excludes`)
+	r.runWith("people as select id, name, twice from users")
 	r.expect("table meters.people", "1,ann,2 2,cy,4")
 }

@@ -166,7 +166,7 @@ func testRenamedExcludedDefinitions(t *testing.T, server *servertest.Postgres) {
 }
 
 func testAdviceAboutDefinitions(t *testing.T, server *servertest.Postgres) {
-	r := newTwins(t, server, "create view large as table orders")
+	r := newTwins(t, server, "create view large as table orders; alter table users drop password")
 	r.connectServer()
 	r.expectError("create function one() returns int return 1", "in a Postgres database that the job mirrors")
 	r.expectError("drop view large", "public.large is a view of the mirrored database")

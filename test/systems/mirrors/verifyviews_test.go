@@ -44,11 +44,12 @@ func (r *mirrorRig) verifies(views string, code int, phrases ...string) {
 func TestVerifyViews(t *testing.T) {
 	r := newViewRig(t, "create view large as select * from orders where cents > 4;")
 	r.more += "create table declared with (" + r.source() + ", table = 'orders');"
-	r.exec("create view glad as select id from people where mood = 'glad'")
+	r.exec("create view glad as select id from people where mood = 'glad'",
+		"create view staged as select id, upper(ssn) as ssn, mood from people")
 	job := r.start()
 	for _, definition := range []string{
 		"chain as with totals as (table totals), unused as (table people) select max(sum) from totals, large",
-		"whole as select p.*, to_jsonb(p), count(*) over () from people p",
+		"whole as select p.*, to_jsonb(p), count(*) over () from (select id, mood from staged) p",
 		"days as select at, at::date as day, avg(cents), sum(cents / 7::float8) from declared group by 1",
 		"bag as select cents / 5 as n from orders",
 		"top as select cents from orders order by 1 desc limit 1",
@@ -119,7 +120,7 @@ func TestVerifyGivesNobodyThePrivilegesOfTheJob(t *testing.T) {
 		{"with pg_authid as (table orders) table pg_authid", 2, "reserved name"},
 		{"select id -- Postgres ends a comment here:\r, pg_read_file('PG_VERSION')\n from orders", 0, "equal"},
 		{`select e'\', version(), \'' as "a"", b", $x$'$x$ as c from orders`, 0, "equal"},
-		{"select (select max(ssn || id) from people) from (select 'x' as ssn) o", 0, "equal"},
+		{"with p as materialized (select id, ssn::int from people) select id from p", 0, "equal"},
 	} {
 		r.send("create or replace materialized view meters.v as " + c.query)
 		r.verifies("v", c.code, c.want)

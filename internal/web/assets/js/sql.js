@@ -20,6 +20,9 @@ const quoted = (name) => `"${name.replaceAll('"', '""')}"`;
 /** selectAll returns a query for the first rows of a view. */
 export const selectAll = (view) => `SELECT * FROM ${quoted(view)} LIMIT 100`;
 
+/** selectList names the known columns of a relation, because * would include those that a mirror excludes. */
+export const selectList = (columns) => columns.map((c) => quoted(c.name)).join(", ") || "*";
+
 /** highlighted returns SQL with colors, or plain until the library has loaded. */
 export function highlighted(text, redraw) {
   if (!isLoaded(redraw)) return text;

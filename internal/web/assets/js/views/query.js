@@ -6,7 +6,7 @@ import { h } from "../dom.js";
 import { plural } from "../format.js";
 import { numeric, rowTable } from "../rows.js";
 import { act, controlTokenField, jobPath, Refused } from "../server.js";
-import { editor, selectAll } from "../sql.js";
+import { editor, selectAll, selectList } from "../sql.js";
 import { local } from "../storage.js";
 
 export const title = "Query";
@@ -86,7 +86,7 @@ function list(job, views) {
 function otherList(job, relations) {
   const item = ({ name, columns, queryable }) =>
     queryable
-      ? shortcut(job, `SELECT * FROM ${name} LIMIT 100`, described(name, columns))
+      ? shortcut(job, `SELECT ${selectList(columns)} FROM ${name} LIMIT 100`, described(name, columns))
       : h("li", { key: name, class: "inert", title: "Only a view can read it" }, described(name, columns));
   return h("ul", { class: "tables" }, relations.map(item));
 }
