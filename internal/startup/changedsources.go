@@ -153,13 +153,13 @@ func (a *analysis) sourceRejections() (all []*pb.Rejection) {
 	return all
 }
 
-// isExcluded reports whether a mirror withholds a column from a source.
-func isExcluded(p *plan.Plan, source *plan.Node, column string) bool {
+// excludedFrom returns the columns that a mirror of p withholds from the table of a source.
+func excludedFrom(p *plan.Plan, source *plan.Node) []plan.ExcludedColumn {
 	if source.Mirror == nil {
-		return false
+		return nil
 	}
 	t, _ := p.MirrorOf(source.Mirror.Name).Table(source.Mirror.Schema, source.Mirror.Table)
-	return slices.ContainsFunc(t.Excluded, func(c plan.ExcludedColumn) bool { return c.Name == column })
+	return t.Excluded
 }
 
 // findChangedColumns returns a rejection for each column in use that a migration has renamed or
@@ -174,10 +174,11 @@ func (a *analysis) findChangedColumns() (all []*pb.Rejection) {
 			if was.ColumnIndex(f.Name) < 0 || source.hasLost(f.Name) || source.hasColumn(f) {
 				continue
 			}
+			isThisColumn := func(c plan.ExcludedColumn) bool { return c.Name == f.Name }
 			cause, change := pb.Rejection_CHANGED_TABLE, "has been renamed"
 			if source.Schema.HasField(f.Name) {
 				cause, change = pb.Rejection_RETYPED_COLUMN, "has changed its type"
-			} else if isExcluded(a.input.Plan, source.Node, f.Name) {
+			} else if slices.ContainsFunc(excludedFrom(a.input.Plan, source.Node), isThisColumn) {
 				change = "has been excluded"
 			}
 			text := fmt.Sprintf("column %q of table %q %s", f.Name, source.Node.TableName(), change)

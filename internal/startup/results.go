@@ -53,8 +53,10 @@ func (a *analysis) recordResults() error {
 // recordFailures adds the records of failed results to the first manifest.
 func (a *analysis) recordFailures(failed []*pb.Result) {
 	last := a.facts.Last.Manifest
+	exposing := a.readersOfExcludedColumns()
 	for i, r := range failed {
-		if checkpoint.HasDamagedRows(last, r, a.badObjects()) {
+		showsSecret := r.Rows != nil && slices.ContainsFunc(exposing, func(n *plan.Node) bool { return n.Name == r.Operator })
+		if showsSecret || checkpoint.HasDamagedRows(last, r, a.badObjects()) {
 			failed[i] = proto.CloneOf(r)
 			failed[i].Rows.Stage = nil
 		}
@@ -67,6 +69,26 @@ func (a *analysis) recordFailures(failed []*pb.Result) {
 			r.FailedUs = a.facts.Now.UnixMicro()
 		}
 	}
+}
+
+// readersOfExcludedColumns returns the results of the stored plan that read a column which a mirror has
+// excluded since. If they fail, their last rows must not keep showing its values.
+func (a *analysis) readersOfExcludedColumns() (results []*plan.Node) {
+	if a.stored == nil {
+		return nil
+	}
+	for _, source := range a.stored.Nodes {
+		if source.Source == nil || source.Mirror == nil {
+			continue
+		}
+		for _, column := range excludedFrom(a.Graph.Plan, source) {
+			if source.ColumnIndex(column.Name) >= 0 {
+				readers := readersOfColumn(a.stored, a.resumed, source.Name, column.Name)
+				results = append(results, resultsAfter(a.stored, readers...)...)
+			}
+		}
+	}
+	return results
 }
 
 // recordIncidents notes in the first manifest the unasked copies and the failed results of a start.

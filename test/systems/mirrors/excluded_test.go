@@ -103,4 +103,6 @@ func TestExcludingAndIncludingAColumn(t *testing.T) {
 	if err := r.tryRun(); err == nil || !strings.Contains(err.Error(), "has been excluded") {
 		t.Errorf("got %v, want the failure of a view that reads the excluded column", err)
 	}
+	r.expectError("table meters.copied", "has been excluded")
+	r.expect("table meters.ids", "1 2")
 }
