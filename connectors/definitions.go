@@ -2,6 +2,20 @@ package connectors
 
 import "context"
 
+// Configurable is a Database with settings that can change the value of an expression.
+type Configurable interface {
+	// Settings returns those of a new session of the job's user.
+	Settings(ctx context.Context) (Settings, error)
+}
+
+// Settings holds the settings of a database that can change a value, in the terms of PostgreSQL.
+type Settings struct {
+	// TimeZone is empty for UTC. It may be a name that Sabot does not know.
+	TimeZone string `json:"time_zone,omitempty"`
+	// Others has those that differ from PostgreSQL's built-in defaults, by their names in lower case.
+	Others map[string]string `json:"settings,omitempty"`
+}
+
 // Definer is a Database whose views, functions and types can be used in the job's SQL.
 type Definer interface {
 	// Definitions lists them without side effects, and without running any of their code. It must
@@ -11,7 +25,7 @@ type Definer interface {
 
 // Defaults holds the settings and privileges under which a database evaluates its definitions.
 type Defaults struct {
-	TimeZone   string   `json:"time_zone,omitempty"` // of a new session; empty: UTC
+	Settings
 	SearchPath []string `json:"search_path,omitempty"`
 	// Denied lists, for the owners of definitions, the matching tables and views of which they may
 	// not read all rows and columns.

@@ -15,6 +15,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/sql/algebra"
 	"github.com/sabot-stream/sabot/internal/sql/binder"
 	"github.com/sabot-stream/sabot/internal/sql/declared"
+	"github.com/sabot-stream/sabot/internal/sql/settings"
 )
 
 // bind binds a result in a revision. key is as in role.
@@ -59,7 +60,12 @@ func (c catalog) bindWithClock(r *relation, key []string, step time.Duration) (*
 	}
 	defer leave()
 	workcount.BoundStatements.Add(1)
-	env := binder.Env{Catalog: mentionRecorder{c, q}, Zone: r.zone, Now: c.now}
+	applied := c.settingsOf(r)
+	env := binder.Env{Catalog: mentionRecorder{c, q}, Zone: applied.TimeZone, Now: c.now}
+	env.Style = settings.StyleOf(applied.Others)
+	if r.client.IsFromClient() {
+		env.LiteralZone = cmp.Or(r.zone, "UTC")
+	}
 	env.ClockStep = step
 	env.MaxDepth = cmp.Or(r.options.MaxDepth, r.defaults.MaxDepth)
 	b := binder.New(env, r.text)

@@ -181,9 +181,10 @@ func (c *compiler) declareClientStatement(src *source) error {
 }
 
 func declareClientView(r *relation, view *parser.CreateView, secret string) (err error) {
-	if zone := r.client.Client.Zone; zone != "" {
+	r.zone, r.hasZone = r.client.Client.Zone, !r.client.Client.IsDefaultZone
+	if r.hasZone && r.zone != "" {
 		var session settings.Values
-		if err := session.Set("timezone", zone); err != nil {
+		if err := session.Set("timezone", r.zone); err != nil {
 			return err
 		}
 		r.zone = session.Value("timezone")

@@ -289,7 +289,8 @@ func (c *compiler) view(r *relation) (*view, error) {
 	described := c.planRelation(plan.MaterializedRelation, q.name)
 	described.Origins = c.originsOf(q)
 	described.JSONCollations = q.traits.JSONCollations
-	described.Zone, described.Clock = r.zone, cmp.Or(r.options.Clock, r.defaults.Clock)
+	described.Zone, described.IsDefaultZone = c.settingsOf(r).TimeZone, c.takesSettings(r) && !r.hasZone
+	described.Clock = cmp.Or(r.options.Clock, r.defaults.Clock)
 	if q.traits.ImplicitClock {
 		described.Clock, described.ImplicitClock = plan.ImplicitClockStep, true
 	}

@@ -29,6 +29,49 @@ func (r *relation) edition() plan.Edition {
 	return plan.CurrentNames
 }
 
+// settingsOf returns the settings under which a result is computed.
+func (c *compiler) settingsOf(r *relation) (s connectors.Settings) {
+	if c.takesSettings(r) {
+		s = c.listings().Defaults().Settings
+		if !r.hasZone {
+			return s
+		}
+	}
+	s.TimeZone = r.zone
+	return s
+}
+
+// takesSettings reports whether the settings of the job's database apply to a result. They apply to all sessions
+// of clients. A statement of the script that reads only files or topics does not depend on the database.
+func (c *compiler) takesSettings(r *relation) bool {
+	if len(c.Mirrors) == 0 || r.client.IsFromClient() {
+		return len(c.Mirrors) > 0
+	}
+	for read, i := []*relation{r}, 0; i < len(read); i++ {
+		for _, ref := range read[i].tablesRead() {
+			input := c.script.named[ref.Name[len(ref.Name)-1].Normalized()]
+			if input == nil || len(ref.Name) > 1 { // The script does not declare the tables of a mirror.
+				return true
+			}
+			if !slices.Contains(read, input) {
+				read = append(read, input)
+			}
+		}
+	}
+	return false
+}
+
+// tablesRead returns the names of the tables and views in the queries of a relation.
+func (r *relation) tablesRead() (refs []*parser.TableRef) {
+	if r.view != nil {
+		return parser.TablesOf(r.view.Query)
+	}
+	for _, insert := range r.inserts {
+		refs = append(refs, parser.TablesOf(insert.Query)...)
+	}
+	return refs
+}
+
 // databases returns the definitions as the text that is being bound sees them.
 func (m mentionRecorder) databases() sourcedb.Databases {
 	author := m.author()
@@ -46,7 +89,7 @@ func (m mentionRecorder) maintainedView(d plan.MirrorDefinition) (binder.Entry, 
 	if r == nil || !r.isMaterialized() || m.clients.failed[r] || slices.Contains(m.binding, r) {
 		return binder.Entry{}, nil
 	}
-	isSame := r.client.Query == strings.TrimSpace(d.SQL) && r.zone == reader.zone
+	isSame := r.client.Query == strings.TrimSpace(d.SQL) && m.settingsOf(r).TimeZone == m.settingsOf(reader).TimeZone
 	if !isSame || len(r.view.Columns) > 0 || len(r.view.Options) > 0 {
 		return binder.Entry{}, nil
 	}

@@ -446,6 +446,7 @@ func (s *Script) configure(src *source, o *declared.Options, given *option.Node)
 			} else if zone := session.Value("timezone"); zone != "UTC" {
 				src.zone = zone
 			}
+			src.hasZone = true
 		},
 	})
 }

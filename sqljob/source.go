@@ -19,6 +19,7 @@ import (
 type source struct {
 	file, text string
 	zone       string // from SET TIME ZONE, for all of them; empty: UTC
+	hasZone    bool   // the script or the connection has chosen zone
 
 	defaults declared.ViewOptions // from SET, also for INSERT statements
 	ttls     []ttlSetting

@@ -155,7 +155,7 @@ func (c *compiler) digestOfStatement(r *relation) string {
 		return ""
 	}
 	return plan.Hash(executableDigest(), c.Outline.Program, c.script.secrets.constants, r.name, r.definition,
-		r.edition(), r.zone, r.options, r.defaults, r.ttl(), r.isFinal, r.mayStartOver)
+		r.edition(), r.zone, c.settingsOf(r), r.options, r.defaults, r.ttl(), r.isFinal, r.mayStartOver)
 }
 
 // digestOfInputs returns plan.Binding.Inputs.

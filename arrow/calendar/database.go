@@ -57,10 +57,11 @@ func embedded[T any](v T, err error) T {
 	return v
 }
 
-// LoadZone returns the zone with an IANA name, such as America/New_York, ignoring case.
+// LoadZone returns the zone with an IANA name, such as America/New_York, ignoring case. As in the
+// variable TZ, the name may begin with a colon.
 func LoadZone(name string) (*Zone, error) {
 	loaders, names := database()
-	if load := loaders[strings.ToLower(name)]; load != nil {
+	if load := loaders[strings.ToLower(strings.TrimPrefix(name, ":"))]; load != nil {
 		return load(), nil
 	}
 	return nil, fmt.Errorf("unknown time zone %.60q%s; zones have IANA names, such as America/New_York",

@@ -1,7 +1,9 @@
 package calendar
 
 import (
+	"maps"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -54,6 +56,24 @@ func IsAmbiguous(name string) bool {
 		return true
 	}
 	return false
+}
+
+// SettingZone converts a value of PostgreSQL's setting TimeZone to a name for SQLZone. Unlike AT TIME ZONE,
+// the setting prefers a zone to an abbreviation, so CET has summer time.
+func SettingZone(value string) string {
+	if IsAmbiguous(value) {
+		return ":" + value
+	}
+	return value
+}
+
+// Abbreviations returns the sorted abbreviations that SQLZone accepts, apart from the names of UTC.
+func Abbreviations() []string {
+	names := slices.AppendSeq(slices.Collect(maps.Keys(abbreviations)), maps.Keys(regionalAbbreviations))
+	slices.Sort(names)
+	return slices.DeleteFunc(names, func(name string) bool {
+		return slices.Contains([]string{"GMT", "UCT", "UT", "UTC", "Z", "ZULU"}, name)
+	})
 }
 
 // SQLZone returns the zone that a name means in PostgreSQL's AT TIME ZONE: an abbreviation, an IANA

@@ -80,6 +80,18 @@ func (d Database) Tables(ctx context.Context, req connectors.TablesRequest) ([]c
 	return tables, nil
 }
 
+// Settings implements connectors.Configurable. Only the time zone matters, because Sabot's SQL is not MySQL's.
+// TestEverySettingIsClassified says why the other settings do not.
+func (d Database) Settings(ctx context.Context) (connectors.Settings, error) {
+	conn, err := d.table(connectors.TableName{}).address.Connect(ctx)
+	if err != nil {
+		return connectors.Settings{}, err
+	}
+	defer conn.Close()
+	zone, err := conn.DefaultZone()
+	return connectors.Settings{TimeZone: zone}, err
+}
+
 // Mirrored implements connectors.Database.
 func (d Database) Mirrored(t connectors.MirroredTable) connectors.CaptureSource {
 	c := d.table(t.Name)

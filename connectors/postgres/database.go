@@ -34,7 +34,7 @@ type database struct {
 	group             *backendGroup // that new connections join; may be nil
 	lockTimeout       time.Duration // of a sink; 0: as in commonSettings
 	isExclusive       bool          // each connection is new, and does not return to the pool
-	keepsZone         bool          // connect opens a new connection, with the database's default time zone
+	readsSettings     bool          // connect opens a new connection, for which ownSettingsOf works
 }
 
 // config returns the settings for a new connection. It rereads the password file or signs a new

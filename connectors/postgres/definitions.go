@@ -43,7 +43,7 @@ func (d Database) DefinitionsOnceGranted(ctx context.Context, req connectors.Tab
 func (d Database) definitions(ctx context.Context, l definitionLister, earlier []connectors.Definition) (
 	connectors.Defaults, []connectors.Definition, error) {
 	server := d.source(connectors.MirroredTable{}).database()
-	server.keepsZone = true
+	server.readsSettings = true
 	db, err := server.connect(ctx)
 	if err != nil {
 		return connectors.Defaults{}, nil, err
@@ -419,10 +419,7 @@ order by id`
 
 func (l *definitionLister) defaults(ctx context.Context, all []connectors.Definition) (connectors.Defaults, error) {
 	d := connectors.Defaults{SearchPath: pathOf(l.db).schemas, Denied: map[string][]connectors.TableName{}}
-	zone := l.db.PgConn().ParameterStatus("TimeZone")
-	if !slices.Contains([]string{"UTC", "Etc/UTC", "GMT"}, zone) {
-		d.TimeZone = zone
-	}
+	d.Settings = ownSettingsOf(l.db).unusual()
 	var owners []string
 	for _, definition := range all {
 		if !slices.Contains(owners, definition.Owner) {

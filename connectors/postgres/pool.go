@@ -93,7 +93,7 @@ func (p pool) Close() error {
 func (d database) borrow(ctx context.Context, kind connKind) (*pgx.Conn, error) {
 	key := fmt.Sprintf("postgres %s %q %q %t %q", kind.name, d.url, d.passwordFile, d.rdsIAM, d.trust)
 	shared, ok := connectors.ProcessClient(ctx, key, func() (io.Closer, error) { return d.openPool(kind) })
-	if !ok || d.isExclusive || d.keepsZone {
+	if !ok || d.isExclusive || d.readsSettings {
 		return d.borrowNew(ctx, kind)
 	}
 	lent, err := shared.(pool).Acquire(ctx)

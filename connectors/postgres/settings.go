@@ -115,8 +115,10 @@ func (d database) connect(ctx context.Context) (*pgx.Conn, error) {
 		for _, name := range []string{"idle_in_transaction_session_timeout", "tcp_user_timeout"} {
 			c.RuntimeParams[name] = strconv.FormatInt(2*maxStall.Milliseconds(), 10)
 		}
-		if d.keepsZone {
-			delete(c.RuntimeParams, "timezone")
+		if d.readsSettings { // A startup parameter would hide the database's value, even from RESET.
+			for name := range valueSettings {
+				delete(c.RuntimeParams, name)
+			}
 		}
 	}})
 	if err != nil {
@@ -126,6 +128,11 @@ func (d database) connect(ctx context.Context) (*pgx.Conn, error) {
 }
 
 func (d database) setUpSource(ctx context.Context, db *pgx.Conn) error {
+	if d.readsSettings {
+		if err := readOwnSettings(ctx, db.PgConn()); err != nil {
+			return err
+		}
+	}
 	var path searchPath
 	if err := db.QueryRow(ctx, readPath).Scan(&path.schemas); err != nil {
 		return err

@@ -20,6 +20,9 @@ type Client struct {
 	Request  string `json:"request"`           // the id of the request that carried it
 	Position int    `json:"position,omitzero"` // among the statements of that request, from 0
 	Zone     string `json:"zone,omitempty"`    // the time zone of the connection; empty: UTC
+	// IsDefaultZone means that the connection had not chosen Zone. The view then computes in the current time zone
+	// of the job's database, and Zone applies only to its literals.
+	IsDefaultZone bool `json:"is_default_zone,omitzero"`
 	// Edition selects the names under which the text and Bound see the objects of mirrored databases.
 	Edition Edition `json:"edition,omitzero"`
 	// View is the namespace.Key of the view that the statement creates, indexes or describes. For

@@ -81,7 +81,7 @@ func (m Mirror) View(schema, name string) (_ MirrorDefinition, ok bool) {
 // Defaults returns the settings of the job's database. If it has several, the first one with settings counts.
 func (p *Plan) Defaults() connectors.Defaults {
 	for _, m := range p.Mirrors {
-		if m.TimeZone != "" || len(m.SearchPath) > 0 {
+		if m.TimeZone != "" || m.Others != nil || len(m.SearchPath) > 0 {
 			return m.Defaults
 		}
 	}

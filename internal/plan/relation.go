@@ -41,6 +41,8 @@ type Relation struct {
 	// Zone and Clock are the time zone of a materialized view, and the step of its now(). Both may be zero.
 	Zone  string        `json:"zone,omitempty"`
 	Clock time.Duration `json:"clock,omitzero"`
+	// IsDefaultZone means that Zone is that of the job's database, and changes with it.
+	IsDefaultZone bool `json:"is_default_zone,omitzero"`
 	// ImplicitClock is set for a client view whose now() advances by ImplicitClockStep.
 	ImplicitClock bool `json:"implicit_clock,omitzero"`
 	// JSONCollations is set for a materialized view, as in connectors.WithJSONCollations.

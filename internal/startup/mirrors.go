@@ -99,13 +99,16 @@ func planMirrors(ctx context.Context, env *Env, intent Intent, last *pb.Manifest
 	return all, nil
 }
 
-// describe returns the record of a mirror, with the definitions of its database if statements may use them.
+// describe returns the record of a mirror, with the settings and definitions of its database if statements may
+// use them.
 func (p *mirrorPlanner) describe(ctx context.Context, m *mirror.Mirror, tables []mirror.Table) (plan.Mirror, error) {
 	now, was := mirror.Describe(m.Name, tables), p.was.MirrorOf(m.Name)
 	now.Exclusions = was.Exclusions
 	definer, ok := m.From.(connectors.Definer)
 	if !ok || (!m.IsOnDemand() && !p.env.Job.Outline.TakesRequests()) {
-		return now, nil
+		var err error
+		now.Settings, err = p.settingsOf(ctx, m)
+		return now, err
 	}
 	earlier := listedDefinitions(was)
 	if slices.Contains(p.unreachable, m.Name) {
@@ -118,6 +121,23 @@ func (p *mirrorPlanner) describe(ctx context.Context, m *mirror.Mirror, tables [
 	now.Defaults = defaults
 	now.Definitions, now.Exclusions = m.Admit(listed, was.Exclusions)
 	return now, err
+}
+
+// settingsOf returns the settings of a database whose definitions the job does not use.
+func (p *mirrorPlanner) settingsOf(ctx context.Context, m *mirror.Mirror) (connectors.Settings, error) {
+	outline := p.env.Job.Outline
+	hasStatements := outline.TakesRequests() || slices.ContainsFunc(outline.Nodes, func(n *plan.Node) bool {
+		_, isMirror := n.Impl.(*mirror.Mirror)
+		return !isMirror
+	})
+	db, ok := m.From.(connectors.Configurable)
+	switch {
+	case !ok || (!m.IsOnDemand() && !hasStatements):
+		return connectors.Settings{}, nil
+	case slices.Contains(p.unreachable, m.Name):
+		return p.was.MirrorOf(m.Name).Settings, nil
+	}
+	return db.Settings(ctx)
 }
 
 func listedDefinitions(m plan.Mirror) (all []connectors.Definition) {

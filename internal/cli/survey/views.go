@@ -178,7 +178,8 @@ func (t *trial) compile(ctx context.Context, views []*View) (hasRefused bool, _ 
 			continue
 		}
 		for _, text := range v.Statements {
-			r.Statements = append(r.Statements, request.Statement{Text: text, Zone: t.listing.TimeZone})
+			r.Statements = append(r.Statements,
+				request.Statement{Text: text, Zone: t.listing.TimeZone, IsDefaultZone: true})
 			owners = append(owners, v)
 		}
 	}

@@ -69,7 +69,8 @@ func (c Change) Continue(job Job, r request.Request) (Change, error) {
 	for i := len(c.Notices); i < len(r.Statements); i++ {
 		s := r.Statements[i]
 		e.Notices = append(e.Notices, nil)
-		e.origin = plan.Client{Request: r.ID, Position: i, Zone: s.Zone, Path: s.Path, Follows: s.Follows}
+		e.origin = plan.Client{Request: r.ID, Position: i, Zone: s.Zone, IsDefaultZone: s.IsDefaultZone,
+			Path: s.Path, Follows: s.Follows}
 		e.origin.Edition = edition
 		if err := e.apply(s.Text); err != nil {
 			err.Position = i
@@ -251,7 +252,8 @@ func (e *editor) replaceView(i int, s plan.Statement, c *parser.CreateView, read
 	}
 	old, failure := e.Script[i], e.failureOf(s.Client.View)
 	was, is := old.Client, s.Client
-	isSame := old.Text == s.Text && was.Zone == is.Zone && was.Follows == is.Follows && readsSame
+	hasSameZone := was.Zone == is.Zone && was.IsDefaultZone == is.IsDefaultZone
+	isSame := old.Text == s.Text && hasSameZone && was.Follows == is.Follows && readsSame
 	widens := false
 	if len(parser.NodesOf[*parser.Star](c.Query)) > 0 {
 		for _, t := range e.fixedInputs(old) {

@@ -60,6 +60,8 @@ type Statement struct {
 	Zone    string        `json:"zone,omitempty"`    // as in plan.Client
 	Follows string        `json:"follows,omitempty"` // likewise
 	Path    plan.NameList `json:"path,omitempty"`    // likewise
+
+	IsDefaultZone bool `json:"is_default_zone,omitzero"` // likewise
 }
 
 // IsRepair reports whether the action has a part that only the owner may ask for.

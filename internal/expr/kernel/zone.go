@@ -13,7 +13,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/plan"
 )
 
-// Zones are the time zones of a SQL session, as calendar.SQLZone takes them.
+// Zones are the time zones of a SQL session, as calendar.SettingZone takes them.
 type Zones struct {
 	Session  string // empty for UTC
 	Literals string // of literals without an offset; defaults to Session
@@ -38,7 +38,8 @@ func (c *Checker) InZone(e plan.Expr, zones Zones) (plan.Expr, error) {
 	if zones.Session == "" {
 		return e, nil
 	}
-	z := zoning{session: zones.Session, literals: cmp.Or(zones.Literals, zones.Session), typeOf: c.typeOrNull}
+	z := zoning{session: calendar.SettingZone(zones.Session), typeOf: c.typeOrNull}
+	z.literals = calendar.SettingZone(cmp.Or(zones.Literals, zones.Session))
 	z.apply = func(e plan.Expr) plan.Expr {
 		traits := c.traitsOf(e)
 		operation := e.Operation()
@@ -52,7 +53,7 @@ func (c *Checker) InZone(e plan.Expr, zones Zones) (plan.Expr, error) {
 		}
 		return e
 	}
-	if zone, _ := calendar.SQLZone(zones.Session); zone != calendar.UTC {
+	if zone, _ := calendar.SQLZone(z.session); zone != calendar.UTC {
 		e = rangesInZone(z, e, c.combinesRanges(e))
 		if err := cmp.Or(c.checkRangeZones(e), c.checkNestedZones(e)); err != nil {
 			return e, err

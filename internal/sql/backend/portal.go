@@ -156,7 +156,8 @@ func (s *Session) advance(ctx context.Context, p *Portal, n *parser.Fetch, out s
 	if n.Move {
 		return rows, nil
 	}
-	zone, _ := calendar.SQLZone(s.Settings.Value("timezone")) // it is valid, but may have changed since DECLARE
+	// The zone is valid, but may have changed since DECLARE.
+	zone, _ := calendar.SQLZone(calendar.SettingZone(s.Settings.Value("timezone")))
 	for c := range r.columns {
 		r.columns[c].Zone = zone
 		r.columns[c].Style = s.Settings.Style()

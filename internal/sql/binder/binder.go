@@ -71,7 +71,7 @@ type View struct {
 type Env struct {
 	Catalog    Catalog
 	Now        time.Time   // the value of now(); zero in a query that is kept up to date
-	Zone       string      // the session time zone, as calendar.SQLZone takes it; empty: UTC
+	Zone       string      // the session time zone, as calendar.SettingZone takes it; empty: UTC
 	Parameters []plan.Expr // the values of $1, $2 and so on; a string literal adopts the type of its context
 
 	// ClockStep makes now() advance in steps in a query that is kept up to date; 0: continuously.
@@ -81,7 +81,7 @@ type Env struct {
 
 	LiteralZone string // the time zone of timestamptz literals; defaults to Zone
 
-	Style settings.Style // of the session
+	Style settings.Style // of the session or the database
 
 	Inferred map[int]arrow.DataType // receives the type of each Placeholder by number; may be nil
 }

@@ -40,6 +40,7 @@ func (b *Binder) finish(tree parser.Expr, e plan.Expr) plan.Expr {
 	case isSum && types.IsInteger(b.typeOrNull(a[1])) && b.typeOrNull(a[0]).ID() == arrow.TIMESTAMP:
 		b.fail(tree, sqlstate.UndefinedFunction, "a timestamp takes an interval, not an integer: write n * interval '1 day'")
 	}
+	b.checkSpelling(tree)
 	e = b.inZone(tree, b.inDefaultOrder(tree, e))
 	return b.withDefaultCollation(b.withJSONCollation(e))
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/operators/aggfunc"
 	"github.com/sabot-stream/sabot/internal/parser"
 	"github.com/sabot-stream/sabot/internal/plan"
+	"github.com/sabot-stream/sabot/internal/sql/algebra"
 	"github.com/sabot-stream/sabot/internal/sql/pgcatalog"
 	"github.com/sabot-stream/sabot/internal/sql/pgtypes"
 )
@@ -55,20 +56,25 @@ func (b *Binder) typeOrNull(e plan.Expr) arrow.DataType {
 	return arrow.Null
 }
 
-// Zone returns the session time zone.
+// Zone returns the session time zone. It is nil if that is the zone of a database, and Sabot does not know it.
 func (b *Binder) Zone() *calendar.Zone {
 	if b.env.Zone == "" {
 		return calendar.UTC
 	}
-	zone, _ := calendar.SQLZone(b.env.Zone) // the session has checked it
+	zone, _ := calendar.SQLZone(calendar.SettingZone(b.env.Zone))
 	return zone
 }
 
 // inZone applies the time zone and the style of the session to the outermost operation of e.
 func (b *Binder) inZone(at node, e plan.Expr) plan.Expr {
-	e, err := b.Checker().InZone(b.inStyle(at, e), kernel.Zones{Session: b.env.Zone, Literals: b.literalZone})
+	e = b.inStyle(at, e)
+	zoned, err := b.Checker().InZone(e, kernel.Zones{Session: b.env.Zone, Literals: b.literalZone})
 	b.check(at, sqlstate.Unsupported, err)
-	return e
+	if b.Zone() == nil && !algebra.Equal(zoned, e) {
+		b.fail(at, sqlstate.Unsupported, "this depends on the time zone %q of the mirrored database, which is not "+
+			"supported: SET timezone to a name such as 'Europe/Paris', here or in the database", b.env.Zone)
+	}
+	return zoned
 }
 
 func mapped(exprs []plan.Expr, f func(plan.Expr) plan.Expr) (out []plan.Expr) {

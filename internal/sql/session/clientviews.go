@@ -14,8 +14,8 @@ import (
 	"github.com/sabot-stream/sabot/internal/parser"
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/plan/namespace"
-	"github.com/sabot-stream/sabot/internal/sql/binder"
 	"github.com/sabot-stream/sabot/internal/sql/published"
+	"github.com/sabot-stream/sabot/internal/sql/settings"
 	"github.com/sabot-stream/sabot/view"
 )
 
@@ -165,7 +165,7 @@ func (x *execution) editJob(ctx context.Context) (tag string, isEdit bool, err e
 		return "", true, err
 	}
 	text := request.Statement{Text: x.Tree.Pos().In(x.Source), Zone: x.zoneOfView(job.plan), Follows: follows,
-		Path: plan.ListOf(x.Settings.SearchPath()...)}
+		Path: plan.ListOf(x.Settings.SearchPath()...), IsDefaultZone: !x.Settings.IsChosen("timezone")}
 	e := x.DeferredEdits().pending.with(job.manifest.Job, x.Statement, text)
 	_, isFresh := x.Settings.MaxStaleness()
 	e.needsJob = e.needsJob || isFresh
@@ -292,9 +292,12 @@ func (x *execution) checkEdit(job storedJob, name []parser.Ident) error {
 		if p, ok := node.(*parser.Parameter); ok {
 			return x.errorAt(p, sqlstate.Unsupported, "a view cannot have parameters")
 		}
-		if l, ok := node.(*parser.Literal); ok && x.Settings.Style().DayFirst {
-			if reason := binder.CheckDayFirst(l); reason != "" {
-				return x.errorAt(l, sqlstate.Unsupported, "%s; or RESET datestyle", reason)
+		// The job binds the view with the settings of its database, and not with those of the session.
+		if l, ok := node.(*parser.Literal); ok && l.Kind == parser.StringLiteral && x.Settings.IsChosen("datestyle") {
+			for _, h := range x.Settings.Style().Hazards() {
+				if h.Reading == settings.AsDate && h.Pattern.MatchString(l.Text) {
+					return x.errorAt(l, sqlstate.Unsupported, "%s; or RESET datestyle", h.Message)
+				}
 			}
 		}
 		return nil

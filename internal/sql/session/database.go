@@ -18,6 +18,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/sql/binder"
 	"github.com/sabot-stream/sabot/internal/sql/pgcatalog"
 	"github.com/sabot-stream/sabot/internal/sql/published"
+	"github.com/sabot-stream/sabot/internal/sql/settings"
 	"github.com/sabot-stream/sabot/internal/sql/sourcedb"
 )
 
@@ -27,7 +28,7 @@ import (
 // adoptFirstDefaults is adoptDefaults for a statement that may read no relation of a job.
 func (x *execution) adoptFirstDefaults(ctx context.Context) error {
 	show, isShow := x.Tree.(*parser.Show)
-	asks := isShow && (strings.EqualFold(show.Name, "timezone") || show.Name == "search_path")
+	asks := isShow && settings.FollowsDatabase(show.Name)
 	if x.jobs.Bucket == nil || (x.hasDefaults && !asks) {
 		return nil
 	}
@@ -86,7 +87,7 @@ func (x *execution) needsZoneFirst() bool {
 	return (computes || readsOwn) && !readsJob
 }
 
-// adoptDefaults takes the time zone and the search path from a job, if that is the session's
+// adoptDefaults takes the settings and the search path from a job, if that is the session's
 // database. If they change, the binding starts over. c may be nil. The caller holds the lock.
 func (x *execution) adoptDefaults(ctx context.Context, c *published.Catalog) error {
 	if x.outdated { // The binder ignores some errors, and must not continue with the earlier zone.
@@ -96,9 +97,9 @@ func (x *execution) adoptDefaults(ctx context.Context, c *published.Catalog) err
 		return nil
 	}
 	defaults, next := c.Plan.Defaults(), x.Settings
-	lacksZone := next.SetDefault("timezone", defaults.TimeZone) != nil && !next.IsChosen("timezone")
+	next.SetDatabase(defaults.Settings)
 	_ = next.SetDefault("search_path", pathSetting(defaults.SearchPath))
-	if next.HasDefaultsOf(x.Settings) && !lacksZone {
+	if next.HasDefaultsOf(x.Settings) {
 		if _, isQuery := x.Tree.(*parser.Query); isQuery { // A listing could find no other job to be the only one.
 			x.hasDefaults = true
 		}
@@ -106,10 +107,6 @@ func (x *execution) adoptDefaults(ctx context.Context, c *published.Catalog) err
 	}
 	if database, err := x.database(ctx); database != c.Job {
 		return err
-	}
-	if lacksZone {
-		return problem(sqlstate.Unsupported, "the time zone %q of the mirrored database is not supported: SET timezone "+
-			"to a name such as 'Europe/Paris', in this session or for the job's user in the database", defaults.TimeZone)
 	}
 	x.Settings, x.outdated = next, true
 	return errOutdated

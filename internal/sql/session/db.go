@@ -306,10 +306,7 @@ func (s *Session) NoteLarge() {
 //
 // Operators have no session, so the binder writes the zone into each expression that depends on it.
 func (s *Session) timeZone() string {
-	if _, zone, _ := s.Settings.Get("timezone"); zone != "UTC" { // the setting exists
-		return zone
-	}
-	return ""
+	return s.Settings.Zone()
 }
 
 func (x *execution) env() connectors.Env {

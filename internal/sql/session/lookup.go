@@ -61,10 +61,24 @@ type resolvedView struct {
 	table *algebra.Table
 }
 
+// hasHazard reports whether the style may change the meaning of a parameter. Only the binder can refuse that.
+func (x *execution) hasHazard() bool {
+	for _, h := range x.Settings.Style().Hazards() {
+		for _, p := range x.Parameters {
+			for len(p.Args) > 0 { // a cast
+				p = p.Args[0]
+			}
+			if h.Pattern.MatchString(p.Lit.Str) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
 // queryByKeptPlan is like query. It reports false, and sends nothing, if this run needs its own plan.
 func (x *execution) queryByKeptPlan(ctx context.Context, q *parser.Query, out Output) (rows int64, done bool, err error) {
-	// Only the binder checks the dates among the parameters.
-	if x.jobs.Bucket == nil || x.Inputs != nil || x.Settings.Style().DayFirst {
+	if x.jobs.Bucket == nil || x.Inputs != nil || x.hasHazard() {
 		return 0, false, nil
 	}
 	kept := x.Plan

@@ -3,6 +3,7 @@ package settings
 import (
 	"bytes"
 	"fmt"
+	"strconv"
 	"strings"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -11,20 +12,98 @@ import (
 	"github.com/sabot-stream/sabot/arrow/types"
 )
 
-// Style holds the settings that change the text form of values. The zero value has the defaults.
+// Style holds the settings that change the text form of values, or the meaning of a text. Sabot computes only
+// with their defaults, so the binder refuses what depends on them. The zero value has the defaults.
 type Style struct {
-	Interval    string // intervalstyle; empty for postgres
-	EscapeBytea bool   // bytea_output is escape
-	DayFirst    bool   // datestyle is DMY, which affects only input
+	Interval     string // intervalstyle; empty for postgres
+	EscapeBytea  bool   // bytea_output is escape
+	RoundsFloats bool   // extra_float_digits is not positive
+	DateFormat   string // the first part of datestyle; empty for ISO
+	DateOrder    string // the second part, which affects input; empty for MDY
+
+	// These are set if the locale of a category formats values unlike the locale C.
+	Monetary, Numeric, Time bool
+
+	Encoding           string // server_encoding; empty for UTF8
+	OtherAbbreviations bool   // timezone_abbreviations is not Default
+	NoArrayNulls       bool   // array_nulls is off
+	BackslashEscapes   bool   // standard_conforming_strings is off
+	NullEquals         bool   // transform_null_equals is on
+	QuotesAll          bool   // quote_all_identifiers is on
+
+	chosen string // the names of those that a session has set, in lower case
 }
 
-// Style returns the current style.
-func (v Values) Style() Style {
-	s := Style{EscapeBytea: v.Value("bytea_output") == "escape", DayFirst: v.Value("datestyle") == "ISO, DMY"}
-	if name := v.Value("intervalstyle"); name != "postgres" {
-		s.Interval = name
+// StyleOf returns the style for some settings, whose names are in lower case. The others have their defaults.
+func StyleOf(values map[string]string) (s Style) {
+	for name, value := range values {
+		isAmerican := strings.HasPrefix(value, "en_US") || strings.HasPrefix(value, "English_United States")
+		switch name {
+		case "intervalstyle":
+			s.Interval = unless("postgres", value)
+		case "bytea_output":
+			s.EscapeBytea = value == "escape"
+		case "extra_float_digits":
+			digits, _ := strconv.Atoi(value) // It has been checked.
+			s.RoundsFloats = digits <= 0
+		case "datestyle":
+			format, order, _ := strings.Cut(value, ", ")
+			s.DateFormat, s.DateOrder = unless("ISO", format), unless("MDY", order)
+		case "lc_monetary":
+			s.Monetary = value != "C"
+		case "lc_numeric":
+			s.Numeric = value != "C" && !isAmerican
+		case "lc_time":
+			s.Time = value != "C" && !isAmerican
+		case "server_encoding":
+			s.Encoding = unless("UTF8", value)
+		case "timezone_abbreviations":
+			s.OtherAbbreviations = value != "Default"
+		case "array_nulls":
+			s.NoArrayNulls = value == "off"
+		case "standard_conforming_strings":
+			s.BackslashEscapes = value == "off"
+		case "transform_null_equals":
+			s.NullEquals = value == "on"
+		case "quote_all_identifiers":
+			s.QuotesAll = value == "on"
+		}
 	}
 	return s
+}
+
+func unless(usual, value string) string {
+	if value == usual {
+		return ""
+	}
+	return value
+}
+
+// Style returns the current style. It includes the settings of the job's database that a session cannot have.
+func (v Values) Style() Style {
+	values, chosen := v.database.Others, ""
+	for _, name := range printSettings {
+		if v.IsChosen(name) {
+			values, chosen = with(values, name, v.Value(name)), chosen+name+" "
+		}
+	}
+	s := StyleOf(values)
+	if s != (Style{}) {
+		s.chosen = chosen
+	}
+	return s
+}
+
+// printSettings are the settings of a Style that a session can change.
+var printSettings = []string{"bytea_output", "datestyle", "extra_float_digits", "intervalstyle"}
+
+// Remedy says how to give a setting its default.
+func (s Style) Remedy(setting string) string {
+	key := strings.ToLower(setting)
+	if strings.Contains(s.chosen, key) {
+		return fmt.Sprintf("set %s = '%s' in this session", setting, definitions()[key].initial)
+	}
+	return fmt.Sprintf("set %s = '%s' for the job's user in the database", setting, definitions()[key].initial)
 }
 
 // dateStyle accepts the format ISO, and at most one order of day and month.
@@ -50,15 +129,39 @@ func dateStyle(s string) (string, bool) {
 	return "ISO", true
 }
 
-// SettingFor returns the name of a setting that changes the output of a type, or "" if none does.
-func (s Style) SettingFor(t arrow.DataType) string {
+// SettingFor returns the name of a setting that changes the text or the JSON of a type, or "" if none does.
+func (s Style) SettingFor(t arrow.DataType, asJSON bool) string {
+	contains := func(matches func(arrow.DataType) bool) bool { // An opaque row may have fields of any type.
+		return types.Contains(t, matches) || types.Contains(t, types.IsOpaqueRow)
+	}
+	showsDate := func(t arrow.DataType) bool { // JSON has ISO dates, but a range is a string in it.
+		return IsDated(t) && (!asJSON || types.IsRange(t))
+	}
 	switch {
-	case s.Interval != "" && types.Contains(t, types.IsInterval):
+	case s.Interval != "" && contains(types.IsInterval):
 		return "IntervalStyle"
-	case s.EscapeBytea && types.Contains(t, isBytea):
+	case s.EscapeBytea && contains(isBytea):
 		return "bytea_output"
+	case s.RoundsFloats && contains(func(t arrow.DataType) bool { return arrow.IsFloating(t.ID()) }):
+		return "extra_float_digits"
+	case s.DateFormat != "" && contains(showsDate):
+		return "DateStyle"
 	}
 	return ""
+}
+
+// IsDated reports whether a type is a date, a timestamp, or a range of those.
+func IsDated(t arrow.DataType) bool {
+	if types.IsRange(t) {
+		t = types.RangeElement(t)
+	}
+	return t.ID() == arrow.DATE32 || t.ID() == arrow.TIMESTAMP
+}
+
+// reformats reports whether Apply changes the values of a type. Only a database can have the style sql_standard.
+func (s Style) reformats(t arrow.DataType) bool {
+	hasOtherIntervals := s.Interval == "iso_8601" || s.Interval == "postgres_verbose"
+	return (hasOtherIntervals && types.Contains(t, types.IsInterval)) || (s.EscapeBytea && types.Contains(t, isBytea))
 }
 
 func isBytea(t arrow.DataType) bool { return t.ID() == arrow.BINARY }
@@ -67,7 +170,7 @@ func isBytea(t arrow.DataType) bool { return t.ID() == arrow.BINARY }
 // the new type and value.
 func (s Style) Apply(t arrow.DataType, v types.Value) (arrow.DataType, types.Value) {
 	switch {
-	case s.SettingFor(t) == "":
+	case !s.reformats(t):
 		return t, v
 	case types.IsNested(t):
 		return s.applyToElements(t, v)
@@ -90,7 +193,7 @@ func (s Style) applyToElements(t arrow.DataType, v types.Value) (arrow.DataType,
 		elements = types.AppendElement(elements, styledType, styled)
 	}
 	t = types.MapLeaves(t, func(leaf arrow.DataType) arrow.DataType {
-		if s.SettingFor(leaf) != "" {
+		if s.reformats(leaf) {
 			return types.String
 		}
 		return leaf

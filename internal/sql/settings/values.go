@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot/arrow/sqlstate"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/parser"
 )
@@ -16,9 +17,10 @@ import (
 // Values are the settings of a session. The zero value has the defaults. A change replaces the
 // maps, so a copy is a snapshot.
 type Values struct {
-	initial, changed, local map[string]string // by name in lower case; a later map overrides an earlier one
-	ofDatabase              map[string]string // see SetDefault
-	fixed                   bool              // see FixModes
+	initial, changed, local map[string]string   // by name in lower case; a later map overrides an earlier one
+	ofDatabase              map[string]string   // see SetDefault
+	database                connectors.Settings // including those that a session cannot have
+	fixed                   bool                // see FixModes
 }
 
 // Modes returns the settings that belong to one transaction. Each starts from the setting whose name has
@@ -116,8 +118,41 @@ func (v *Values) SetDefault(key, value string) error {
 	return err
 }
 
-// HasDefaultsOf reports whether SetDefault has given two sets of values the same defaults.
-func (v Values) HasDefaultsOf(other Values) bool { return maps.Equal(v.ofDatabase, other.ofDatabase) }
+// SetDatabase makes the settings of a database the defaults. If a session cannot have one of them, such as
+// German dates, results are still printed with the built-in default. Style and Zone have the database's value.
+func (v *Values) SetDatabase(s connectors.Settings) {
+	v.database = s
+	adopt := func(key, value string) {
+		if v.SetDefault(key, value) != nil {
+			_ = v.SetDefault(key, "") // The built-in default is valid.
+		}
+	}
+	adopt("timezone", s.TimeZone)
+	for _, key := range printSettings {
+		adopt(key, s.Others[key])
+	}
+}
+
+// FollowsDatabase reports whether a session takes the default of a setting from the database of its job.
+func FollowsDatabase(name string) bool {
+	key := strings.ToLower(name)
+	return key == "timezone" || key == "search_path" || slices.Contains(printSettings, key)
+}
+
+// Zone returns the time zone in which the session computes, or "" for UTC. If it is that of the database,
+// Sabot may not know it.
+func (v Values) Zone() string {
+	if v.IsChosen("timezone") {
+		return unless("UTC", v.Value("timezone"))
+	}
+	return v.database.TimeZone
+}
+
+// HasDefaultsOf reports whether SetDefault and SetDatabase have given two sets of values the same defaults.
+func (v Values) HasDefaultsOf(other Values) bool {
+	return maps.Equal(v.ofDatabase, other.ofDatabase) && v.database.TimeZone == other.database.TimeZone &&
+		maps.Equal(v.database.Others, other.database.Others)
+}
 
 // IsChosen reports whether the session has set a value. The key must be in lower case.
 func (v Values) IsChosen(key string) bool {

@@ -97,6 +97,7 @@ func TestDefinitionsOfTheDatabase(t *testing.T) {
 	t.Run("excluded columns", func(t *testing.T) { testExcludedColumnsInQueries(t, server) })
 	t.Run("renames", func(t *testing.T) { testRenamesAtTheSource(t, server) })
 	t.Run("zones", func(t *testing.T) { testDefaultZones(t, server) })
+	t.Run("settings", func(t *testing.T) { testSettingsOfTheDatabase(t, server) })
 	t.Run("layers", func(t *testing.T) { testLayersOfARestrictedOwner(t, server) })
 	t.Run("costly views", func(t *testing.T) { testCostlyViews(t, server) })
 	t.Run("limits", func(t *testing.T) { testLimitsOfDefinitions(t, server) })
@@ -213,6 +214,7 @@ func testDefaultZones(t *testing.T, server *servertest.Postgres) {
 		r.expectError(query, "is not supported: SET timezone")
 		r.expect("set timezone = 'Asia/Tokyo';"+query, "2026-03-02")
 	}
+	r.expect("select count(*) from orders where at > at", "0")
 }
 
 func testRefusedDefinitions(t *testing.T, server *servertest.Postgres) {
