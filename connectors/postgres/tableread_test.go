@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -44,7 +45,7 @@ func runViewQuery(ctx context.Context, s Source, sql string, visit func([][]byte
 		return err
 	}
 	q.snapshot = name[0]
-	return q.Run(ctx, rowhash.Query{SQL: sql}, visit)
+	return q.Run(ctx, slices.Values([]rowhash.Query{{SQL: sql}}), visit)
 }
 
 func TestReadsGiveWayToAMigration(t *testing.T) {

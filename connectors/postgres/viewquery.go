@@ -6,6 +6,8 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"iter"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -69,7 +71,9 @@ func (q *viewQuerier) open(ctx context.Context, tables []rowhash.QueriedTable) (
 	if q.db, err = q.sources[0].database().connect(ctx); err != nil {
 		return err
 	}
-	if q.reader, err = q.sources[0].database().connectTo(ctx, serverOf(q.db.PgConn())); err != nil {
+	server := q.sources[0].database()
+	server.readsSettings = true
+	if q.reader, err = server.connectTo(ctx, serverOf(q.db.PgConn())); err != nil {
 		return err
 	}
 	if q.catalogs, err = readCatalogs(ctx, q.db, q.sources, nil); err != nil {
@@ -275,12 +279,19 @@ func snapshotAt(at lsn, isFresh bool, snapshots []exportedSnapshot, commits []lo
 	return ""
 }
 
+// BuiltIn implements rowhash.Querier.
+func (q *viewQuerier) BuiltIn(ctx context.Context, names []string) (found []string, err error) {
+	err = q.db.QueryRow(ctx, `select array(select proname::text from pg_proc
+		where pronamespace = 'pg_catalog'::regnamespace and proname = any ($1::text[]::name[]))`, names).Scan(&found)
+	return found, err
+}
+
 // Run implements rowhash.Querier.
-func (q *viewQuerier) Run(ctx context.Context, query rowhash.Query, visit func([][]byte) error) error {
+func (q *viewQuerier) Run(ctx context.Context, queries iter.Seq[rowhash.Query], visit func([][]byte) error) error {
 	if err := q.held.resume(); err != nil {
 		return explainGivingWay(ctx, err)
 	}
-	settings := map[string]string{"timezone": cmp.Or(query.Zone, "UTC"), "cursor_tuple_fraction": "1"}
+	settings := map[string]string{"cursor_tuple_fraction": "1"}
 	if deadline, ok := ctx.Deadline(); ok { // The query must end even if this process is killed.
 		settings["statement_timeout"] = strconv.FormatInt(max(1, deadline.Sub(wall.Now()).Milliseconds()), 10)
 	}
@@ -300,10 +311,38 @@ func (q *viewQuerier) Run(ctx context.Context, query rowhash.Query, visit func([
 	// The server keeps the locks between two fetches, too.
 	socket := q.reader.PgConn().Conn()
 	defer context.AfterFunc(ctx, func() { socket.Close() })()
-	if err = q.plan(ctx, s, query); err == nil {
-		err = q.fetch(ctx, visit)
+	for query := range queries {
+		if err = q.plan(ctx, s, query); err == nil {
+			err = q.fetch(ctx, visit)
+		}
+		if err != nil {
+			return explainGivingWay(ctx, err)
+		}
 	}
-	return explainGivingWay(ctx, err)
+	return nil
+}
+
+// underOwnSettings gives the transaction the database's settings, and returns the SQL for a query.
+//
+// The same settings would also format the result. So that SQL computes all rows first, and then restores the pinned
+// settings before it returns any.
+func (q *viewQuerier) underOwnSettings(ctx context.Context, query rowhash.Query) (string, error) {
+	own := maps.Clone(ownSettingsOf(q.reader))
+	own["timezone"] = cmp.Or(query.Zone, own["timezone"])
+	delete(own, "standard_conforming_strings") // The query is quoted for the default.
+	changed, pinned := map[string]string{"timezone": own["timezone"]}, map[string]string{}
+	for name, value := range own {
+		if usual, isPinned := commonSettings[name]; isPinned && !slices.Contains(valueSettings[name], value) {
+			changed[name], pinned[name] = value, usual
+		}
+	}
+	_, err := q.reader.Exec(ctx, setLocally(changed))
+	if len(pinned) == 0 {
+		return query.SQL, err
+	}
+	return fmt.Sprintf(`with "sabot result" as materialized (%s) select * from "sabot result"
+		where (select pins::text from (%s from "sabot result" having count(*) >= 0) pins) is not null`,
+		query.SQL, setLocally(pinned)), err
 }
 
 // explainGivingWay replaces an error that stems from giving way.
@@ -336,7 +375,11 @@ func (q *viewQuerier) plan(ctx context.Context, s *readSession, query rowhash.Qu
 		if err != nil {
 			return err
 		}
-		return q.declare(ctx, query.SQL)
+		sql, err := q.underOwnSettings(ctx, query)
+		if err != nil {
+			return err
+		}
+		return q.declare(ctx, sql)
 	})
 }
 
@@ -378,7 +421,8 @@ func (q *viewQuerier) fetch(ctx context.Context, visit func([][]byte) error) err
 		if err != nil {
 			return cannotRun(err)
 		} else if tag.RowsAffected() == 0 {
-			return nil
+			_, err = q.reader.Exec(ctx, "close view_rows; deallocate view_query")
+			return err
 		}
 	}
 }

@@ -2,6 +2,7 @@ package postgres
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -31,7 +32,7 @@ func TestViewQueryIsConfined(t *testing.T) {
 		}
 		q.snapshot = string(results[1].Rows[0][0])
 		count := 0
-		err = q.Run(t.Context(), rowhash.Query{SQL: sql}, func([][]byte) error {
+		err = q.Run(t.Context(), slices.Values([]rowhash.Query{{SQL: sql}}), func([][]byte) error {
 			count++
 			return nil
 		})

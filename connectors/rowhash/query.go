@@ -3,6 +3,7 @@ package rowhash
 import (
 	"context"
 	"errors"
+	"iter"
 
 	"github.com/sabot-stream/sabot/connectors"
 )
@@ -32,9 +33,12 @@ type Querier interface {
 	// may call catchUp several times, and uses the checkpoint of the first call. While the tables are
 	// being written, it may find none, and can be called again.
 	Align(ctx context.Context, catchUp func(context.Context) (Checkpoint, error)) (found bool, err error)
-	// Run visits the rows of a query in that snapshot, as text and with nil for a null. It refuses a
-	// query that could do more than compute rows from the tables. It may be called once.
-	Run(ctx context.Context, q Query, visit func(row [][]byte) error) error
+	// BuiltIn returns those of some names that denote functions of the database system itself.
+	BuiltIn(ctx context.Context, names []string) ([]string, error)
+	// Run visits the rows of each query in that snapshot, with nil for a null. The queries run under the
+	// database's own settings, but values have their default text form, in UTC. Run refuses a query that could
+	// do more than compute rows from the tables. It may be called once.
+	Run(ctx context.Context, queries iter.Seq[Query], visit func(row [][]byte) error) error
 	Close()
 }
 
@@ -47,7 +51,7 @@ type Checkpoint struct {
 // Query is an untrusted query that reads only the results of Querier.TableSQL.
 type Query struct {
 	SQL  string
-	Zone string // its time zone; empty: UTC
+	Zone string // its time zone; empty: that of the database
 
 	Calls  []string // the names before a parenthesis, none of which has a user's schema
 	Fields []string // the names after a dot

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 )
 
 // Restated is an untrusted query, rewritten for Postgres. Its tokens are separated by spaces and
@@ -17,6 +16,11 @@ type Restated struct {
 	Calls  []string // the names before a parenthesis
 	Fields []string // the names after a dot; Postgres may take x.f for f(x)
 	Types  []string // those with a schema other than pg_catalog, quoted
+
+	Ties string // names a construct that may choose among rows that tie; empty if there is none
+	// These are set if an aggregate collects values in an order that the query does not fully determine.
+	// IgnoresJSONOrder means that one of them builds a JSON array, and has no ORDER BY at all.
+	HasOpenOrder, IgnoresJSONOrder bool
 }
 
 // QuoteName returns a name in double quotes.
@@ -26,42 +30,175 @@ func enclose(quote, s string) string {
 	return quote + strings.ReplaceAll(s, quote, quote+quote) + quote
 }
 
-// Restate rewrites a query of the source. The function relation returns the SQL that replaces the
-// name of a table or view, and now replaces the clock.
-func Restate(source string, q *Query, now time.Time, relation func([]Ident) string) (r Restated, err error) {
+// Names resolves the names in a text that is being restated.
+type Names interface {
+	// Relation returns the SQL that replaces the name of a table or view.
+	Relation(name []Ident) string
+	// Function returns the user's function that a *Call or a *TableFunction denotes, or nil.
+	Function(call Expr) *Inlined
+}
+
+// Restate rewrites a query of the source. now is an expression that replaces the clock.
+func Restate(source string, q *Query, names Names, now string, reading Reading) (r Restated, err error) {
 	defer Catch(&err)
-	replacements, err := replaceRelations(q, relation)
-	if err != nil {
-		return r, err
+	p := &restater{restatement: &restatement{now: now, reading: reading}, tokens: scan(source), names: names}
+	p.addEdits(q)
+	p.SQL = p.text(q)
+	if p.err == nil && strings.ContainsRune(p.SQL, 0) {
+		p.err = errors.New("its query contains a zero byte")
 	}
-	for _, t := range NodesOf[*TypeName](q) {
-		if t.Schema != "" && t.Schema != "pg_catalog" { // The name is replaced, so that it is the one in the list.
-			name := QuoteName(t.Schema) + "." + QuoteName(t.Name)
-			r.Types = append(r.Types, name)
-			replacements[t.Start] = name
-		}
+	return p.Restated, p.err
+}
+
+// maxRestated bounds the bytes that are written at all levels of nesting. An argument that is written twice
+// doubles them.
+const maxRestated = 64 << 20
+
+// restatement is the state that a query shares with the functions that it calls.
+type restatement struct {
+	Restated
+	now     string
+	reading Reading
+	written int
+	err     error // the first one
+}
+
+func (r *restatement) fail(format string, args ...any) string {
+	if r.err == nil {
+		r.err = fmt.Errorf(format, args...)
 	}
-	tokens := slices.DeleteFunc(scan(source), func(t token) bool { return t.Start < q.Start || t.Start >= q.End })
-	tokens = append(tokens, token{}, token{})
+	return ""
+}
+
+// restater writes the tokens of one text.
+type restater struct {
+	*restatement
+	tokens []token
+	names  Names
+	edits  map[int][]*edit // by the offset at which they start, outermost first
+}
+
+// edit replaces the tokens before an offset. While it is being written, text skips it, so write may use the
+// original.
+type edit struct {
+	end      int
+	write    func() string
+	isActive bool
+}
+
+func (p *restater) replace(at Span, write func() string) {
+	if p.edits == nil {
+		p.edits = map[int][]*edit{}
+	}
+	p.edits[at.Start] = append(p.edits[at.Start], &edit{end: at.End, write: write})
+}
+
+// tokenAt returns the index of the first token that does not start before an offset.
+func (p *restater) tokenAt(offset int) int {
+	i, _ := slices.BinarySearchFunc(p.tokens, offset, func(t token, offset int) int { return t.Start - offset })
+	return i
+}
+
+// text returns the SQL for a part of the source.
+func (p *restater) text(node Expr) string {
 	var words []string
-	for i := 0; tokens[i].kind != end; i++ {
-		written, isReplaced := replacements[tokens[i].Start]
-		if typ, length := clockAt(tokens, i); length > 0 && !isReplaced { // The subquery keeps the name of a column.
-			written = fmt.Sprintf("(select timestamptz '%s'::%s as %s)", now.Format(time.RFC3339Nano), typ, tokens[i].key)
-			i += length - 1
-		} else if isReplaced {
-			for tokens[i+1].key == "." {
-				i += 2
-			}
-		} else if written, err = r.restateToken(tokens, i); err != nil {
-			return r, err
+	last := node.Pos().End
+	for i := p.tokenAt(node.Pos().Start); p.err == nil && p.tokens[i].kind != end && p.tokens[i].Start < last; {
+		word, next := p.word(i, last)
+		if p.written += len(word); p.written > maxRestated {
+			return p.fail("its query is too long once its functions are inlined")
 		}
-		words = append(words, written)
+		words, i = append(words, word), next
 	}
-	if r.SQL = strings.Join(words, " "); strings.ContainsRune(r.SQL, 0) {
-		return r, errors.New("its query contains a zero byte")
+	return strings.Join(words, " ")
+}
+
+// word returns the SQL for token i, or for an edit that starts there and ends by last. It also returns the index
+// of the next token.
+func (p *restater) word(i, last int) (sql string, next int) {
+	for _, e := range p.edits[p.tokens[i].Start] {
+		if !e.isActive && e.end <= last {
+			e.isActive = true
+			defer func() { e.isActive = false }()
+			return e.write(), p.tokenAt(e.end)
+		}
 	}
-	return r, nil
+	if typ, length := clockAt(p.tokens, i); length > 0 { // The subquery keeps the name of a column.
+		return fmt.Sprintf("(select (%s)::%s as %s)", p.now, typ, p.tokens[i].key), i + length
+	}
+	sql, err := p.restateToken(p.tokens, i)
+	if err != nil {
+		p.fail("%w", err)
+	}
+	return sql, i + 1
+}
+
+// addEdits plans the changes to a query or an expression.
+func (p *restater) addEdits(tree Expr) {
+	p.tokens = append(p.tokens, p.tokens[len(p.tokens)-1]) // clockAt looks two tokens ahead.
+	p.addReadings(tree)
+	isUnnamed := map[Expr]bool{}                       // the items of select lists that have no alias
+	_ = Walk(tree, func(node Statement, _ int) error { // The visitor never fails.
+		switch n := node.(type) {
+		case *Query:
+			for _, cte := range n.With { // If Postgres gave it another scope, its name must find nothing else.
+				if name := cte.Name.Normalized(); strings.HasPrefix(name, "pg_") || strings.HasPrefix(name, "sabot ") {
+					p.fail("its WITH query %q has a reserved name", name)
+				}
+			}
+		case *Select:
+			if first := p.tokens[p.tokenAt(n.Start)]; first.key == "table" { // TABLE takes no alias.
+				p.replace(first.Span, func() string { return "select * from" })
+			}
+			for _, item := range n.Items {
+				isUnnamed[item.Expr] = item.Alias.Name == ""
+			}
+		case *TypeName:
+			if n.Schema != "" && n.Schema != "pg_catalog" {
+				p.replace(p.dottedName(n.Start), func() string { return p.userType(n) })
+			}
+		case *Call:
+			if f := p.names.Function(n); f != nil {
+				p.replace(n.Span, func() string { return p.inlineCall(f, n, isUnnamed[n]) })
+			}
+		case *TableFunction:
+			args := slices.Clone(n.Args)
+			for _, named := range n.Named {
+				args = append(args, named.Expr)
+			}
+			if slices.ContainsFunc(args, IsRelation) { // The tree may lack parts of its text.
+				p.fail("PostgreSQL cannot pass a table to the function %q", n.Name)
+			}
+			if f := p.names.Function(n); f != nil {
+				p.replace(n.Span, func() string { return p.inlineTable(f, n) })
+			}
+		}
+		return nil
+	})
+	for _, ref := range TablesOf(&Query{Body: tree}) {
+		p.replace(p.dottedName(ref.Name[0].Start), func() string {
+			if ref.Alias.Name.Name != "" {
+				return p.names.Relation(ref.Name)
+			}
+			return p.names.Relation(ref.Name) + " as " + QuoteName(ref.Name[len(ref.Name)-1].Normalized())
+		})
+	}
+}
+
+// dottedName returns the span of the name that starts at an offset.
+func (p *restater) dottedName(start int) Span {
+	i := p.tokenAt(start)
+	for p.tokens[i+1].key == "." {
+		i += 2
+	}
+	return Span{start, p.tokens[i].End}
+}
+
+// userType returns the name of a type with a schema, exactly as it adds it to Types.
+func (p *restater) userType(t *TypeName) string {
+	name := QuoteName(t.Schema) + "." + QuoteName(t.Name)
+	p.Types = append(p.Types, name)
+	return name
 }
 
 // clockAt returns the type and the number of tokens of a call of the clock at token i. The number is 0 if
@@ -77,28 +214,10 @@ func clockAt(tokens []token, i int) (typ string, length int) {
 		return "timestamptz", 1
 	case !isCall && name == "localtimestamp":
 		return "timestamp", 1
+	case !isCall && name == "current_date":
+		return "date", 1
 	}
 	return "", 0
-}
-
-// replaceRelations returns the SQL for the names of relations, by their offsets.
-func replaceRelations(q *Query, relation func([]Ident) string) (map[int]string, error) {
-	for _, inner := range NodesOf[*Query](q) {
-		for _, cte := range inner.With { // If Postgres gave it another scope, its name must find nothing else.
-			if name := cte.Name.Normalized(); strings.HasPrefix(name, "pg_") || strings.HasPrefix(name, "sabot ") {
-				return nil, fmt.Errorf("its WITH query %q has a reserved name", name)
-			}
-		}
-	}
-	replacements := map[int]string{}
-	for _, ref := range TablesOf(q) {
-		sql := relation(ref.Name)
-		if ref.Alias.Name.Name == "" {
-			sql += " as " + QuoteName(ref.Name[len(ref.Name)-1].Normalized())
-		}
-		replacements[ref.Name[0].Start] = sql
-	}
-	return replacements, nil
 }
 
 // restateToken returns the text of token i, and notes a name that may be a function.
@@ -112,8 +231,8 @@ func (r *Restated) restateToken(tokens []token, i int) (string, error) {
 		return "", fmt.Errorf("PostgreSQL may take the collation %s for a keyword", next)
 	case t.key == "table" && next.key == "(":
 		return "", errors.New("PostgreSQL has no TABLE (...)")
-	case t.key == "table" && !isQualified && (i == 0 || tokens[i-1].key != "as"): // TABLE takes no alias.
-		return "select * from", nil
+	case t.key == "table" && !isQualified && (i == 0 || tokens[i-1].key != "as"):
+		return "", errors.New("PostgreSQL may take the name table for a keyword")
 	case t.kind == parameter, strings.HasPrefix(t.key, "$"), t.key == "operator" && next.key == "(":
 		return "", fmt.Errorf("its query contains %s", t)
 	case t.kind != word && t.kind != quoted:
@@ -131,10 +250,24 @@ func (r *Restated) restateToken(tokens []token, i int) (string, error) {
 		return "", fmt.Errorf("it calls %q, which is not built into PostgreSQL", tokens[i-2].text+"."+name)
 	case i > 0 && tokens[i-1].key == "::" && next.key == "." && name != "pg_catalog": // as in x::json.field
 		return "", fmt.Errorf("PostgreSQL would take the type %q for a schema: put the cast in parentheses", name)
+	case name == "current_setting" && (next.key == "(" || isQualified) && !namesZone(tokens[i+1:]):
+		return "", errors.New("its query reads a setting other than the time zone") // Some contain passwords.
 	case next.key == "(":
 		r.Calls = append(r.Calls, name)
 	case isQualified:
 		r.Fields = append(r.Fields, name)
 	}
 	return written, nil
+}
+
+// namesZone reports whether the arguments of current_setting begin with 'timezone', which may be cast to text.
+func namesZone(args []token) bool {
+	if args[0].key != "(" || args[1].kind != text || !strings.EqualFold(args[1].text, "timezone") {
+		return false
+	}
+	after := args[2]
+	if after.key == "::" && args[3].key == "text" {
+		after = args[4]
+	}
+	return after.key == ")" || after.key == ","
 }

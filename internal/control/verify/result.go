@@ -14,8 +14,8 @@ const (
 	Equal     Verdict = "equal"
 	Different Verdict = "different"
 	// Unconfirmed means that rows differ, but the job could not be asked to catch up. They may be
-	// changes that it has yet to read. For a view, it may also mean that its query has several
-	// right results.
+	// changes that it has yet to read. For a view, it may also mean that ties in an order
+	// explain all differences.
 	Unconfirmed Verdict = "unconfirmed"
 	// Skipped means that the destination is not meant to equal the table.
 	Skipped Verdict = "skipped"

@@ -2,9 +2,11 @@ package verify
 
 import (
 	"bufio"
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/gob"
+	"encoding/json"
 	"fmt"
 	"hash/crc32"
 	"io"
@@ -21,6 +23,7 @@ import (
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/arrow/vector"
 	"github.com/sabot-stream/sabot/connectors/rowhash"
+	"github.com/sabot-stream/sabot/internal/parser"
 	"github.com/sabot-stream/sabot/view"
 )
 
@@ -37,11 +40,16 @@ const (
 // partitions both into temporary files. Checksums would not do, because floats need a tolerance.
 type rowDiff struct {
 	view  *view.Materialized
-	zone  *calendar.Zone
 	table rowhash.Table
 	match []int // the columns by which rows are paired: the key, or else all but the floats
+	// ignoresJSONOrder makes JSON arrays with the same elements equal.
+	ignoresJSONOrder bool
 
-	partitions   []*partition
+	partitions []*partition
+	viewBytes  int
+	readings   []parser.Reading // that have begun
+
+	// These concern the last reading.
 	expectedRows int64
 	spareBytes   int
 }
@@ -56,16 +64,13 @@ type partition struct {
 
 // textRow is a row as PostgreSQL prints it.
 type textRow struct {
-	Key        string
-	Values     []string
-	IsExpected bool // it is from the database
+	Key    string
+	Values []string
+	Origin int // 0 for the view, or else its position in rowDiff.readings, from 1
 }
 
-func newRowDiff(v *view.Materialized, zone string) (_ *rowDiff, err error) {
-	d := &rowDiff{view: v, table: rowhash.Table{Columns: v.Schema.Fields()}, spareBytes: maxExcessBytes}
-	if d.zone, err = calendar.SQLZone(cmp.Or(zone, "UTC")); err != nil {
-		return nil, err
-	}
+func newRowDiff(v *view.Materialized, ignoresJSONOrder bool) (*rowDiff, error) {
+	d := &rowDiff{view: v, table: rowhash.Table{Columns: v.Schema.Fields()}, ignoresJSONOrder: ignoresJSONOrder}
 	key := v.UniqueKey()
 	for i, f := range d.table.Columns {
 		isKey := slices.Contains(key, f.Name)
@@ -114,9 +119,9 @@ func (d *rowDiff) addView(ctx context.Context) error {
 			for i, f := range d.table.Columns {
 				row.Values[i] = nullText
 				if !columns[i].IsNull(r) {
-					row.Values[i] = string(text.AppendPostgres(nil, f.Type, columns[i].Value(r), d.zone))
+					row.Values[i] = string(text.AppendPostgres(nil, f.Type, columns[i].Value(r), calendar.UTC))
 				}
-				d.spareBytes += 2 * sizeOf(row.Values[i])
+				d.viewBytes += sizeOf(row.Values[i])
 			}
 			if err := d.add(row); err != nil {
 				return err
@@ -129,11 +134,17 @@ func (d *rowDiff) addView(ctx context.Context) error {
 // sizeOf includes the header of the string.
 func sizeOf(value string) int { return 16 + len(value) }
 
+// begin precedes the rows of each result from the database.
+func (d *rowDiff) begin(reading parser.Reading) {
+	d.readings = append(d.readings, reading)
+	d.expectedRows, d.spareBytes = 0, 2*d.viewBytes+maxExcessBytes
+}
+
 func (d *rowDiff) addExpected(values [][]byte) error {
 	if len(values) != len(d.table.Columns) {
 		return fmt.Errorf("it has %d columns, and its query returns %d in the database", len(d.table.Columns), len(values))
 	}
-	row := textRow{Values: make([]string, len(values)), IsExpected: true}
+	row := textRow{Values: make([]string, len(values)), Origin: len(d.readings)}
 	for i, value := range values {
 		row.Values[i] = nullText
 		if value != nil {
@@ -149,6 +160,11 @@ func (d *rowDiff) addExpected(values [][]byte) error {
 }
 
 func (d *rowDiff) add(row textRow) error {
+	for i, f := range d.table.Columns {
+		if d.ignoresJSONOrder && types.IsJSON(f.Type) {
+			row.Values[i] = withSortedArrays(row.Values[i])
+		}
+	}
 	var key []byte
 	for _, i := range d.match {
 		key = strconv.AppendQuote(key, canonicalText(d.table.Columns[i].Type, row.Values[i]))
@@ -157,6 +173,35 @@ func (d *rowDiff) add(row textRow) error {
 	p := d.partitions[crc32.ChecksumIEEE(key)%uint32(len(d.partitions))]
 	p.rows++
 	return p.encoder.Encode(row)
+}
+
+// withSortedArrays sorts the arrays in a JSON document, at any depth. It returns other text unchanged.
+func withSortedArrays(document string) string {
+	var normalize func(value any) any
+	normalize = func(value any) any {
+		switch v := value.(type) {
+		case map[string]any:
+			for key, field := range v {
+				v[key] = normalize(field)
+			}
+		case []any:
+			sorted := make([]json.RawMessage, len(v))
+			for i, element := range v {
+				sorted[i], _ = json.Marshal(normalize(element)) // It has been decoded.
+			}
+			slices.SortFunc(sorted, func(a, b json.RawMessage) int { return bytes.Compare(a, b) })
+			return sorted
+		}
+		return value
+	}
+	var value any
+	decoder := json.NewDecoder(strings.NewReader(document))
+	decoder.UseNumber()
+	if decoder.Decode(&value) != nil {
+		return document
+	}
+	sorted, _ := json.Marshal(normalize(value)) // It has been decoded.
+	return string(sorted)
 }
 
 // canonicalText removes the formatting of json, and the trailing zeros of a numeric. For 1.0 and
@@ -210,46 +255,51 @@ func (d *rowDiff) compareRows(a, b textRow) int {
 	return order
 }
 
-// report adds the differences to a result.
+// report sets the differences between the view and the last reading.
 func (d *rowDiff) report(ctx context.Context, r *Result) error {
-	r.Rows, r.Fetched = d.expectedRows, d.expectedRows
+	r.Rows, r.Fetched = d.expectedRows, r.Fetched+d.expectedRows
+	r.Differing, r.Differences = 0, nil
 	for _, p := range d.partitions {
-		expected, actual, err := p.read()
-		if err = cmp.Or(err, ctx.Err()); err != nil {
+		rows, err := d.read(ctx, p)
+		if err != nil {
 			return err
 		}
-		slices.SortFunc(expected, d.compareRows)
-		slices.SortFunc(actual, d.compareRows)
-		missing, extra := subtract(expected, actual, d.compareRows, func(_, _ textRow) {})
-		byKey := func(a, b textRow) int { return strings.Compare(a.Key, b.Key) }
-		missing, extra = subtract(missing, extra, byKey, func(a, b textRow) { d.note(r, a.Values, b.Values) })
-		for _, row := range missing {
-			d.note(r, row.Values, nil)
-		}
-		for _, row := range extra {
-			d.note(r, nil, row.Values)
-		}
+		missing, extra := subtract(rows[len(d.readings)], rows[0], d.compareRows, func(_, _ textRow) {})
+		d.noteAll(r, missing, extra)
 	}
 	return nil
 }
 
-func (p *partition) read() (expected, actual []textRow, err error) {
-	if err := p.buffer.Flush(); err != nil {
-		return nil, nil, err
+// noteAll records the differences for two sorted lists of rows.
+func (d *rowDiff) noteAll(r *Result, missing, extra []textRow) {
+	byKey := func(a, b textRow) int { return strings.Compare(a.Key, b.Key) }
+	missing, extra = subtract(missing, extra, byKey, func(a, b textRow) { d.note(r, a.Values, b.Values) })
+	for _, row := range missing {
+		d.note(r, row.Values, nil)
 	}
+	for _, row := range extra {
+		d.note(r, nil, row.Values)
+	}
+}
+
+// read returns the sorted rows of a partition by their origin.
+func (d *rowDiff) read(ctx context.Context, p *partition) ([][]textRow, error) {
+	if err := cmp.Or(p.buffer.Flush(), ctx.Err()); err != nil {
+		return nil, err
+	}
+	rows := make([][]textRow, 1+len(d.readings))
 	decoder := gob.NewDecoder(io.NewSectionReader(p.file, 0, math.MaxInt64))
 	for range p.rows {
 		var row textRow
 		if err := decoder.Decode(&row); err != nil {
-			return nil, nil, err
+			return nil, err
 		}
-		if row.IsExpected {
-			expected = append(expected, row)
-		} else {
-			actual = append(actual, row)
-		}
+		rows[row.Origin] = append(rows[row.Origin], row)
 	}
-	return expected, actual, nil
+	for _, some := range rows {
+		slices.SortFunc(some, d.compareRows)
+	}
+	return rows, nil
 }
 
 // subtract passes the equal rows of two sorted lists to pair, and returns the others.

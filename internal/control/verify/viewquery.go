@@ -27,6 +27,8 @@ type viewQuery struct {
 	relations map[plan.Target]*relation
 	views     []*relation // in dependency order, so the root is last
 	tables    []rowhash.QueriedTable
+	functions map[string]*function // by ID, or by text if the script defines it
+	builtIn   []string             // those of their names that PostgreSQL has too
 	// doubt says why the view may differ from the database's result although both are right. It may be empty.
 	doubt string
 }
@@ -45,6 +47,10 @@ type relation struct {
 	isPlain bool // it is the plain view of a client
 	bound   map[plan.NameList]plan.Target
 	inputs  map[plan.NameList][]string // as in plan.Client.Inputs
+
+	path       []string              // in which to look for the database's functions
+	definition connectors.Definition // zero unless the database defines it
+	calls      map[parser.Expr]*function
 }
 
 func incomparable(format string, args ...any) error {
@@ -57,14 +63,12 @@ func newViewQuery(p, outline *plan.Plan, name string) (_ *viewQuery, err error) 
 		return nil, incomparable("it is not written in SQL")
 	}
 	q := &viewQuery{plan: p, outline: outline, root: root, node: p.Node(root.Nodes[0])}
-	q.relations = map[plan.Target]*relation{}
+	q.relations, q.functions = map[plan.Target]*relation{}, map[string]*function{}
 	readsTable := false
 	p.WalkUpstream(q.node, func(n *plan.Node) bool {
 		switch {
 		case n.TTL > 0:
 			err = incomparable("it forgets rows after its state_ttl")
-		case n.Kind == plan.KindDuring:
-			q.doubt = "it depends on the clock, which may have advanced since its checkpoint"
 		case n.Source == nil || n.Source.Constant:
 		case n.Source.Capture == nil || n.Source.History != "":
 			err = incomparable("it reads %s, which is not a captured table", n.TableName())
@@ -104,7 +108,9 @@ func (q *viewQuery) add(target plan.Target, clock time.Duration) error {
 	for _, t := range parser.NodesOf[*parser.TypeName](r.query) {
 		q.qualifyEnum(t, r.edition)
 	}
-	q.doubt = cmp.Or(q.doubt, whyAmbiguous(r.query))
+	if err := q.addCalls(r); err != nil {
+		return err
+	}
 	for _, ref := range parser.TablesOf(r.query) {
 		spelling, last := parser.Spelling(ref.Name), ref.Name[len(ref.Name)-1].Normalized()
 		if target.Mirror != "" { // The database writes each name with its schema.
@@ -138,6 +144,9 @@ func (q *viewQuery) qualifyEnum(t *parser.TypeName, edition plan.Edition) {
 	}
 	if len(found) == 1 { // The connector refuses a domain.
 		t.Schema, t.Name = found[0].Schema, found[0].Name
+		if enum := found[0].Enum(); enum != nil {
+			t.Defined = &parser.UserType{Type: enum}
+		}
 	}
 }
 
@@ -145,6 +154,7 @@ func (q *viewQuery) describeMirrored(r *relation, target plan.Target) error {
 	listing := q.plan.MirrorOf(target.Mirror)
 	if d, ok := listing.View(target.Schema, target.Name); ok {
 		r.listed, r.columns, r.bound = d.AsTable(), d.Columns, map[plan.NameList]plan.Target{}
+		r.definition = d.Definition
 		return r.parse(d.SQL)
 	}
 	t, ok := listing.Table(target.Schema, target.Name)
@@ -177,10 +187,14 @@ func (q *viewQuery) describeOwn(r *relation) error {
 		r.clock = stored.Clock
 		q.noteZone(r, stored.Zone)
 	}
+	r.path = q.plan.Defaults().SearchPath
 	for _, s := range q.plan.Script {
 		if s.IsFromClient() && s.Client.View == r.name && s.Query != "" {
 			r.edition, r.bound = s.Client.Edition, q.plan.TargetsOf(s.Client)
-			r.isPlain = s.IsPlainView()
+			r.isPlain, r.path = s.IsPlainView(), slices.Concat(s.Client.Path.Names(), r.path)
+			if cmp.Or(s.Client.Zone, "UTC") != cmp.Or(q.root.Zone, "UTC") {
+				q.doubt = "the view " + r.name + " was written in another time zone"
+			}
 			r.inputs = s.Client.Inputs.ByInput()
 			return r.parse(s.Text)
 		}
@@ -254,17 +268,13 @@ func (r *relation) parse(text string) error {
 
 // restate returns the query for the database, as of a time. Each view becomes a WITH query, so the result
 // depends on nothing that the job has computed.
-func (q *viewQuery) restate(db rowhash.Querier, now time.Time) (rowhash.Query, error) {
-	out := rowhash.Query{Zone: q.root.Zone}
+func (q *viewQuery) restate(db rowhash.Querier, now time.Time, reading parser.Reading) (out restatedQuery, _ error) {
+	if !q.root.IsDefaultZone {
+		out.Zone = cmp.Or(q.root.Zone, "UTC")
+	}
 	var definitions, columns []string
 	for _, r := range q.views {
-		at := now.Add(-time.Duration(now.UnixNano()) % max(1, r.clock))
-		restated, err := parser.Restate(r.text, r.query, at, func(name []parser.Ident) string {
-			return q.inputSQL(db, r, parser.Spelling(name))
-		})
-		if err == nil {
-			err = checkCalls(r.query, restated)
-		}
+		restated, err := parser.Restate(r.text, r.query, names{q, db, r}, clockSQL(now, r.clock), reading)
 		if err != nil {
 			return out, fmt.Errorf("in the view %s: %w", r.name, err)
 		}
@@ -276,6 +286,9 @@ func (q *viewQuery) restate(db rowhash.Querier, now time.Time) (rowhash.Query, e
 		out.Calls = append(out.Calls, restated.Calls...)
 		out.Fields = append(out.Fields, restated.Fields...)
 		out.Types = append(out.Types, restated.Types...)
+		out.ties = cmp.Or(out.ties, restated.Ties)
+		out.hasOpenOrder = out.hasOpenOrder || restated.HasOpenOrder
+		out.ignoresJSONOrder = out.ignoresJSONOrder || restated.IgnoresJSONOrder
 	}
 	for _, c := range q.root.Columns { // In the database, a * also has the columns that are newer than the view.
 		columns = append(columns, c.Name)
@@ -283,6 +296,25 @@ func (q *viewQuery) restate(db rowhash.Querier, now time.Time) (rowhash.Query, e
 	out.SQL = fmt.Sprintf("with %s select %s from %s", strings.Join(definitions, ", "), quoteAll(columns),
 		q.views[len(q.views)-1].alias())
 	return out, nil
+}
+
+// restatedQuery is a query with the choices that it leaves open, as in parser.Restated.
+type restatedQuery struct {
+	rowhash.Query
+	ties                           string
+	hasOpenOrder, ignoresJSONOrder bool
+}
+
+// clockSQL returns the value of now() in a view whose clock advances in steps. Whole days begin at local midnight.
+func clockSQL(now time.Time, step time.Duration) string {
+	sql := fmt.Sprintf("timestamptz '%s'", now.UTC().Format(time.RFC3339Nano))
+	if step == 0 {
+		return sql
+	}
+	if step%(24*time.Hour) == 0 {
+		sql += "::timestamp"
+	}
+	return fmt.Sprintf("date_bin('%d microseconds', %s, 'epoch')::timestamptz", step.Microseconds(), sql)
 }
 
 // inputSQL returns the item of FROM for a name in a view.
@@ -298,50 +330,6 @@ func (q *viewQuery) inputSQL(db rowhash.Querier, view *relation, name plan.NameL
 		return input.sql(db, view)
 	}
 	return fmt.Sprintf("(select %s from %s t)", quoteAll(original), input.sql(db, view))
-}
-
-// checkCalls refuses the calls whose names do not tell whether they are safe. That the job has
-// accepted a query proves nothing, because it ignores some parts, such as an unused WINDOW.
-func checkCalls(q *parser.Query, restated parser.Restated) error {
-	for _, f := range parser.NodesOf[*parser.TableFunction](q) {
-		args := slices.Clone(f.Args)
-		for _, named := range f.Named {
-			args = append(args, named.Expr)
-		}
-		for _, arg := range args {
-			switch arg.(type) {
-			case *parser.TableRef, *parser.DerivedTable, *parser.TableFunction: // The tree may lack parts of its text.
-				return fmt.Errorf("PostgreSQL cannot pass a table to the function %q", f.Name)
-			}
-		}
-	}
-	otherSettings := 0 // Some of them contain passwords.
-	for _, name := range slices.Concat(restated.Calls, restated.Fields) {
-		if name == "current_setting" {
-			otherSettings++
-		}
-	}
-	for _, call := range parser.NodesOf[*parser.Call](q) {
-		if readsZone(call) {
-			otherSettings--
-		}
-	}
-	if otherSettings > 0 {
-		return errors.New("its query reads a setting other than the time zone")
-	}
-	return nil
-}
-
-func readsZone(c *parser.Call) bool {
-	if c.Written.Name != "current_setting" || len(c.Args) == 0 {
-		return false
-	}
-	name := c.Args[0]
-	if cast, ok := name.(*parser.Cast); ok { // as pg_dump writes it
-		name = cast.Of
-	}
-	l, ok := name.(*parser.Literal)
-	return ok && strings.EqualFold(l.Text, "timezone")
 }
 
 func (r *relation) alias() string { return fmt.Sprintf(`"sabot %d"`, r.index) }
@@ -373,31 +361,4 @@ func quoteAll(names []string) string {
 		quoted[i] = parser.QuoteName(name)
 	}
 	return strings.Join(quoted, ", ")
-}
-
-// whyAmbiguous names a part of a query that may have several right results, or returns "".
-func whyAmbiguous(q *parser.Query) (why string) {
-	const ties = " may choose among rows that tie in its order"
-	_ = parser.Walk(q, func(node parser.Statement, _ int) error { // The visitor never fails.
-		switch n := node.(type) {
-		case *parser.Query:
-			if (n.Limit != nil && !n.WithTies) || n.Offset != nil {
-				why = "LIMIT" + ties
-			}
-		case *parser.Select:
-			if n.DistinctOn != nil {
-				why = "DISTINCT ON" + ties
-			}
-		case *parser.Call:
-			switch n.Name {
-			case "row_number", "ntile", "lag", "lead", "first_value", "last_value", "nth_value", "any_value":
-				why = n.Name + ties
-			}
-			if strings.HasSuffix(n.Name, "_agg") && n.OrderBy == nil {
-				why = n.Name + " has no ORDER BY"
-			}
-		}
-		return nil
-	})
-	return why
 }

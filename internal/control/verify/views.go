@@ -12,6 +12,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/rowhash"
 	"github.com/sabot-stream/sabot/internal/control/fresh"
+	"github.com/sabot-stream/sabot/internal/parser"
 	"github.com/sabot-stream/sabot/view"
 )
 
@@ -50,7 +51,7 @@ type viewComparison struct {
 	result  Result
 	query   *viewQuery
 	rows    *view.Materialized // as of the database's snapshot
-	at      time.Time          // when the job was asked for them
+	at      time.Time          // the value of now() in them
 }
 
 // viewCommit is a checkpoint at which a view serves.
@@ -79,14 +80,23 @@ func (c *viewComparison) run(ctx context.Context) error {
 		return err
 	}
 	defer db.Close()
+	if names := c.query.functionNames(); names != nil {
+		if c.query.builtIn, err = db.BuiltIn(ctx, names); err != nil {
+			return err
+		}
+	}
 	if err := c.align(ctx, db, first.rows); err != nil {
 		return err
 	}
-	query, err := c.query.restate(db, c.at)
-	if err != nil {
-		return err
+	var readings []restatedQuery
+	for reading := range parser.TiesLast + 1 {
+		query, err := c.query.restate(db, c.at, reading)
+		if err != nil {
+			return err
+		}
+		readings = append(readings, query)
 	}
-	diff, err := newRowDiff(c.rows, query.Zone)
+	diff, err := newRowDiff(c.rows, readings[0].ignoresJSONOrder)
 	if err != nil {
 		return err
 	}
@@ -95,10 +105,51 @@ func (c *viewComparison) run(ctx context.Context) error {
 	if err := diff.addView(ctx); err != nil {
 		return err
 	}
-	if err := db.Run(ctx, query, diff.addExpected); err != nil {
+	return c.compare(ctx, db, diff, readings)
+}
+
+// compare runs the readings of the query, which are indexed by parser.Reading, until one decides.
+func (c *viewComparison) compare(ctx context.Context, db rowhash.Querier, diff *rowDiff,
+	readings []restatedQuery) error {
+	var reportErr error
+	open := readings[parser.AsWritten]
+	queries := func(yield func(rowhash.Query) bool) {
+		for i, query := range readings {
+			reading := parser.Reading(i)
+			if (reading == parser.Sorted && !open.hasOpenOrder) || (reading >= parser.TiesFirst && open.ties == "") {
+				continue
+			}
+			diff.begin(reading)
+			if !yield(query.Query) {
+				return
+			}
+			if reading <= parser.Sorted { // Its result is a right one.
+				if reportErr = diff.report(ctx, &c.result); reportErr != nil || c.result.Differing == 0 {
+					return
+				}
+			}
+		}
+	}
+	err := cmp.Or(db.Run(ctx, queries, diff.addExpected), reportErr)
+	if err != nil && (len(diff.readings) <= 1 || ctx.Err() != nil) {
 		return err
 	}
-	return diff.report(ctx, &c.result)
+	if c.result.Differing == 0 || len(diff.readings) == 1 {
+		return nil
+	}
+	doubt := "an aggregate has its values in another order"
+	if open.ties != "" {
+		doubt = open.ties + " may choose among rows that tie in its order"
+	}
+	if err != nil {
+		c.query.doubt = fmt.Sprintf("%s, which could not be checked: %s", doubt, explain(err))
+		return nil
+	}
+	found, err := diff.reportUnexplained(ctx, &c.result, open.hasOpenOrder)
+	if !found {
+		c.query.doubt = doubt
+	}
+	return err
 }
 
 func (c *viewComparison) newest(ctx context.Context) (commit viewCommit, err error) {
@@ -130,7 +181,6 @@ func (c *viewComparison) synced(ctx context.Context) (viewCommit, error) {
 func (c *viewComparison) align(ctx context.Context, db rowhash.Querier, planned *view.Materialized) error {
 	for range maxAlignments {
 		var commit viewCommit
-		c.at = c.Store.Clock.Now()
 		found, err := db.Align(ctx, func(ctx context.Context) (rowhash.Checkpoint, error) {
 			next, err := c.synced(ctx)
 			if err != nil {
@@ -145,7 +195,7 @@ func (c *viewComparison) align(ctx context.Context, db rowhash.Querier, planned 
 		case commit.rows.ID != planned.ID || commit.rows.Query != planned.Query:
 			return errors.New("it has been replaced during the comparison")
 		case found:
-			c.rows = commit.rows
+			c.rows, c.at = commit.rows, time.UnixMicro(commit.Manifest().ClockUs)
 			if commit.stopped != nil { // Nothing has flushed the log, or checked for DDL.
 				c.query.doubt = explain(commit.stopped)
 			}

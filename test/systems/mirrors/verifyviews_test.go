@@ -1,13 +1,16 @@
 package mirrors
 
 import (
+	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
 
 	"github.com/sabot-stream/sabot/internal/cli/verification"
+	"github.com/sabot-stream/sabot/internal/control/verify"
 	"github.com/sabot-stream/sabot/internal/testutil/servertest"
 )
 
@@ -71,7 +74,7 @@ func TestVerifyViews(t *testing.T) {
 
 	r.hide("orders", "update orders set cents = 100 where id = 1")
 	r.verifies("totals bag top", 1, `changed (who = "1"): sum is "111" at the source, "12" in the view`,
-		`missing (n = "20")`, `extra   (n = "0")`, "unconfirmed: LIMIT may choose")
+		`missing (n = "20")`, `extra   (n = "0")`, `missing (cents = "100")`)
 
 	job.Kill()
 	r.exec("delete from orders where id = 2")
@@ -137,4 +140,79 @@ func TestVerifyGivesNobodyThePrivilegesOfTheJob(t *testing.T) {
 	r.verifies("v", 2, "role mallory owns type", "trust = 'mallory'")
 	r.options = ", trust = 'mallory'"
 	r.verifies("v", 0, "equal")
+}
+
+func TestVerifyDoubtsOnlyWhatATieExplains(t *testing.T) {
+	r := newViewRig(t, "create function doubled(n int) returns int language sql return 2 * n;")
+	// Three orders tie at 5, and three at 0. The faults are planted in those of customer 0, which do not tie.
+	r.exec(alterDatabase("timezone = 'CET'", "intervalstyle = iso_8601", "datestyle = 'SQL, DMY'"), `
+		update orders set cents = case who when 0 then 10 * id when 1 then 5 else 0 end, at = now() - interval '1h';
+		update orders set at = at where id in (4, 5); -- The database now finds other rows first.
+		create function upto(n int) returns setof int language sql as 'select generate_series(0, n)';
+		create view listed as select id, upto(who), cents from orders;
+		create function euros(c int, per numeric default 100) returns numeric strict return c / per;
+		create function owner(int) returns mood language sql as 'select mood from people where id = $1';
+		create function paid(who int) returns table (id int, cents bigint) language sql
+			as $$ select id, cents from orders o where o.who = paid.who $$;
+		create function label(c int) returns text language plpgsql as 'begin return ''#'' || euros(c); end'`)
+	// A declared table has no settings, so Sabot exchanges its days and months.
+	r.more += "create table declared with (" + r.source() + `, table = 'orders');
+		create materialized view exchanged as select (id || '/11/2026')::date from declared;`
+	defer r.start().Kill()
+	r.verifies("exchanged", 1, `"2026-11-01"`)
+	var names []string
+	for i, query := range []string{
+		"select id, cents, row_number() over (partition by who order by cents) from orders",
+		"select id, cents from (select *, row_number() over w as n from orders window w as (partition by who " +
+			"order by cents desc)) o where n <= 2",
+		"select id, cents as c from orders order by c desc limit 4",
+		"select distinct on (who) who, id, cents from orders order by 1, cents desc",
+		"select who, sum(id * cents) from (select * from orders order by cents desc limit 5) o group by 1",
+		"select id, cents, lag(id) over (partition by who order by cents) from orders",
+		"select p.id, (select o.id * o.cents from orders o where who = p.id order by cents desc limit 1) as x from people p",
+		"select who, string_agg((100 - cents - id)::text, ','), array_agg(-id), json_agg(json_build_object('n', -id)) " +
+			"from orders group by 1",
+		"select id, cents, at, at - now() as age, current_date from orders where at < now()",
+		"table listed",
+		"select upto(who), cents from orders",
+		"select id, euros(cents), doubled(cents), owner(who), label(cents) from orders",
+		"select euros(sum(cents)::int, per => 10), doubled(count(*)::int) from people p, paid(p.id)",
+	} {
+		names = append(names, fmt.Sprint("v", i))
+		r.send("create materialized view meters." + names[i] + " as " + query)
+	}
+	verdicts := func(code int) map[string]verify.Verdict {
+		var report verification.Report
+		out := r.command(code, verification.Flags{Table: names, JSON: true})
+		if err := json.Unmarshal([]byte(out), &report); err != nil || len(report.Views) != len(names) {
+			t.Fatal(err, out)
+		}
+		all := map[string]verify.Verdict{}
+		for _, v := range report.Views {
+			all[v.View] = v.Verdict
+			if v.Verdict == verify.Failed {
+				t.Errorf("%s: %s", v.View, v.Reason)
+			}
+		}
+		return all
+	}
+	const withTies = 7 // the first views
+	for name, got := range verdicts(2) {
+		if got != verify.Equal && (got != verify.Unconfirmed || slices.Index(names, name) >= withTies) {
+			t.Errorf("without a fault, %s is %s", name, got)
+		}
+	}
+	for _, fault := range [][2]string{
+		{"insert into orders values (12, 0, 120, '2020-01-01')", "delete from orders where id = 12"},
+		{"update orders set cents = 97 where id = 9", "update orders set cents = 90 where id = 9"},
+		{"delete from orders where id = 9", ""},
+	} {
+		r.hide("orders", fault[0])
+		for name, got := range verdicts(1) {
+			if got != verify.Different {
+				t.Errorf("after %s, %s is %s", fault[0], name, got)
+			}
+		}
+		r.hide("orders", fault[1])
+	}
 }
