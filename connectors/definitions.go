@@ -1,6 +1,9 @@
 package connectors
 
-import "context"
+import (
+	"context"
+	"strings"
+)
 
 // Configurable is a Database with settings that can change the value of an expression.
 type Configurable interface {
@@ -30,6 +33,9 @@ type Defaults struct {
 	// Denied lists, for the owners of definitions, the matching tables and views of which they may
 	// not read all rows and columns.
 	Denied map[string][]TableName `json:"denied,omitempty"`
+	// Shadowing lists the relations that precede another of the same name on the search path, or on the path
+	// of a function. They need not match the mirror.
+	Shadowing []TableName `json:"shadowing,omitempty"`
 }
 
 // DefinitionKind is the name of a kind of object in SQL.
@@ -42,6 +48,11 @@ const (
 	FunctionDefinition     DefinitionKind = "function" // or aggregate
 	EnumDefinition         DefinitionKind = "enum"
 	DomainDefinition       DefinitionKind = "domain"
+
+	// Sabot cannot use the other kinds. They are listed so that nothing built in takes their place.
+	TypeDefinition     DefinitionKind = "type"
+	OperatorDefinition DefinitionKind = "operator"
+	CastDefinition     DefinitionKind = "cast"
 )
 
 // Definition is an object of a Database other than a table. Any user of the database may have written
@@ -52,7 +63,7 @@ type Definition struct {
 	Name    string         `json:"name"`
 	ID      string         `json:"id"`                // survives a rename
 	Version string         `json:"version,omitempty"` // changes whenever SQL may
-	Owner   string         `json:"owner"`
+	Owner   string         `json:"owner"`             // empty if the object is listed only because of its name
 
 	// SQL is the query of a view, or the statement that creates a function or a domain. For an enum,
 	// it is the types.ArrowName.
@@ -63,12 +74,23 @@ type Definition struct {
 	Grant string `json:"grant,omitempty"`
 
 	Columns    []string `json:"columns,omitempty"`    // of a plain view
-	Parameters string   `json:"parameters,omitempty"` // of a function, as in its statement
+	Parameters string   `json:"parameters,omitempty"` // of a function, operator or cast, as in its statement
 	Path       []string `json:"path,omitempty"`       // replaces the search path in the body of a function
 	Indexes    []string `json:"indexes,omitempty"`    // the statements for those of a materialized view
 
+	// Operands has the types of an operator's operands, or the source and the target of a cast. A built-in
+	// type has its internal name, such as int4, and any other is qualified with its schema. An array has the
+	// prefix "_". A domain is replaced by its base type, and sets HasDomain.
+	Operands  []string `json:"operands,omitempty"`
+	HasDomain bool     `json:"has_domain,omitempty"`
+	// IsImplicit means that the database also applies a cast to the arguments of functions and operators.
+	IsImplicit bool `json:"is_implicit,omitempty"`
+	// IsTextual means that a cast prints or parses its value, as the built-in cast of these types would.
+	IsTextual bool `json:"is_textual,omitempty"`
+
 	// IsBound means that the database has resolved the calls in SQL once, when it created the object.
-	// Calls then has the IDs of the chosen functions, unless they are built in or in an extension.
+	// Calls then has the IDs of the chosen functions and operators, unless Sabot has them built in.
+	// For a cast, it has the function.
 	IsBound bool     `json:"is_bound,omitempty"`
 	Calls   []string `json:"calls,omitempty"`
 }
@@ -79,4 +101,12 @@ func (d Definition) IsRelation() bool {
 }
 
 // String describes the object, as in "view public.large".
-func (d Definition) String() string { return string(d.Kind) + " " + d.Schema + "." + d.Name }
+func (d Definition) String() string {
+	switch d.Kind {
+	case CastDefinition:
+		return "cast (" + d.Parameters + ")"
+	case OperatorDefinition:
+		return "operator " + d.Schema + "." + d.Name + "(" + d.Parameters + ")"
+	}
+	return string(d.Kind) + " " + strings.TrimPrefix(d.Schema+"."+d.Name, ".")
+}

@@ -43,6 +43,9 @@ type TablesRequest struct {
 	Mirror string // as in MirroredTable
 	// Matches selects tables. It is never asked about those of the server or of Sabot itself.
 	Matches func(TableName) bool
+	// IsBuiltIn reports whether the job's SQL has a function of some name. A Definer lists all
+	// functions with such a name, whoever owns them. If it is nil, any name may be built in.
+	IsBuiltIn func(function string) bool
 	// First means that the run has read nothing yet. Tables then also checks the setup of the server, as
 	// Describe does without DescribeRequest.Known.
 	First bool
@@ -75,6 +78,8 @@ type ListedTable struct {
 	KeySQL []string
 	// HasRowSecurity means that the database hides some rows from some users; see RowSecurityWarning.
 	HasRowSecurity bool
+	// HasChildren means that the table is partitioned, or that other tables inherit from it.
+	HasChildren bool
 
 	Rows, Bytes int64 // the server's estimates; 0 if unknown
 }

@@ -342,6 +342,8 @@ func (m mentionRecorder) resolve(name []parser.Ident, isMentioned bool) (binder.
 	}
 	entry, err := m.catalog.Relation(name)
 	entry.Choose = m.originalColumns(parser.Spelling(name), target)
+	listed, _ := m.listings().MirrorOf(target.Mirror).Table(target.Schema, target.Name)
+	entry.HasChildren = listed.HasChildren
 	m.q.resolved = append(m.q.resolved, entry.Table)
 	l := lookup{BoundName: plan.BoundName{IsMentioned: isMentioned}, table: entry.Table}
 	if m.within != nil {

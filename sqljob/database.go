@@ -140,8 +140,15 @@ func (m mentionRecorder) DatabaseFunctions(name parser.FunctionName) []*binder.F
 
 // DatabaseType implements binder.DatabaseCatalog.
 func (m mentionRecorder) DatabaseType(name *parser.TypeName) (*parser.UserType, error) {
-	m.q.hasOtherInputs = true
-	return m.databases().DatabaseType(name)
+	t, err := m.databases().DatabaseType(name)
+	_, unknown := name.Type()
+	m.q.hasOtherInputs = m.q.hasOtherInputs || t != nil || unknown != nil
+	return t, err
+}
+
+// DatabaseOperators implements binder.DatabaseCatalog.
+func (m mentionRecorder) DatabaseOperators() []binder.Operator {
+	return m.databases().DatabaseOperators()
 }
 
 // staleLabels returns the renamed labels in the text of a relation, which may be nil.

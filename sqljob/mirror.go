@@ -13,6 +13,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/plan/mirror"
 	"github.com/sabot-stream/sabot/internal/plan/namespace"
 	"github.com/sabot-stream/sabot/internal/rows/schemacodec"
+	"github.com/sabot-stream/sabot/internal/sql/binder"
 	"github.com/sabot-stream/sabot/internal/sql/declared"
 )
 
@@ -32,6 +33,9 @@ func (s *Script) createMirror(src *source, c *parser.CreateMirror) error {
 	s.outline().At(src.place(c.Start))
 	defer s.outline().At("")
 	s.job.Mirror(m.Name, m.From, m.To, sabot.MirrorOptions(m.Options))
+	if n := s.outline().Node(m.Name); n != nil && n.IsMirrorCatalog() { // Otherwise the job has reported a problem.
+		n.Impl.(*mirror.Mirror).IsBuiltIn = binder.IsBuiltIn
+	}
 	return nil
 }
 

@@ -30,14 +30,14 @@ const (
 // Definitions implements connectors.Definer.
 func (d Database) Definitions(ctx context.Context, req connectors.TablesRequest, earlier []connectors.Definition) (
 	connectors.Defaults, []connectors.Definition, error) {
-	return d.definitions(ctx, definitionLister{matches: req.Matches}, earlier)
+	return d.definitions(ctx, definitionLister{matches: req.Matches, isBuiltIn: req.IsBuiltIn}, earlier)
 }
 
 // DefinitionsOnceGranted returns the definitions that a job could use if its user had all privileges. It serves
 // to plan a job whose user has yet to get them.
 func (d Database) DefinitionsOnceGranted(ctx context.Context, req connectors.TablesRequest) (
 	connectors.Defaults, []connectors.Definition, error) {
-	return d.definitions(ctx, definitionLister{matches: req.Matches, assumesGrants: true}, nil)
+	return d.definitions(ctx, definitionLister{matches: req.Matches, isBuiltIn: req.IsBuiltIn, assumesGrants: true}, nil)
 }
 
 func (d Database) definitions(ctx context.Context, l definitionLister, earlier []connectors.Definition) (
@@ -55,18 +55,27 @@ func (d Database) definitions(ctx context.Context, l definitionLister, earlier [
 	if err != nil {
 		return connectors.Defaults{}, nil, retry("list the views, functions and types: %v", err)
 	}
+	rivals, err := l.listRivals(ctx, definitions)
+	if err != nil {
+		return connectors.Defaults{}, nil, retry("list the operators and casts: %v", err)
+	}
 	defaults, err := l.defaults(ctx, definitions)
+	if err == nil {
+		defaults.Shadowing, err = l.shadowingRelations(ctx, definitions)
+	}
 	if err != nil {
 		return connectors.Defaults{}, nil, retry("read the settings and privileges: %v", err)
 	}
-	return defaults, definitions, nil
+	return defaults, append(definitions, rivals...), nil
 }
 
 // definitionLister makes one listing.
 type definitionLister struct {
 	db            *pgx.Conn
 	matches       func(connectors.TableName) bool
+	isBuiltIn     func(function string) bool // may be nil
 	assumesGrants bool
+	mirrored      []int64   // the result of mirroredRelations
 	deadline      time.Time // for deparsing
 	incarnation   string
 }
@@ -112,7 +121,7 @@ where c.oid >= ` + firstUserOID + ` and relkind in ('r', 'p', 'v', 'm') and not 
 // Each change of a listed object restarts the job, and by default everyone may use a new function or type. So
 // that not every role can do that, the query lists only what these relations depend on, and the objects of
 // their owners, of the database's owner, of the job's user, and of the members of these roles. It omits the
-// objects of extensions, some of which Sabot has built in.
+// objects of extensions. See listRivals for the objects that matter nevertheless.
 //
 // The type of a column needs no privilege, because the user reads its values anyway.
 const definitionsQuery = withObjects + `, mirrored as (
@@ -206,11 +215,13 @@ from unnest($1::text[], $2::bigint[]::oid[]) with ordinality u(kind, id, n), lat
 	end::text offset 0) x(found)
 order by n`
 
-// calledFunctions begins a query for connectors.Definition.Calls.
+// calledFunctions begins a query for connectors.Definition.Calls. An operator has a negative number.
 const calledFunctions = `
-select distinct refobjid::bigint from pg_depend d
-where refclassid = 'pg_proc'::regclass and refobjid >= ` + firstUserOID + `
-	and not exists (select from pg_depend e where e.classid = d.refclassid and e.objid = d.refobjid and e.deptype = 'e')`
+select distinct case refclassid when 'pg_proc'::regclass then refobjid::bigint else -refobjid::bigint end
+from pg_depend d
+where refclassid in ('pg_proc'::regclass, 'pg_operator'::regclass) and refobjid >= ` + firstUserOID + `
+	and not exists (select from pg_depend e join pg_extension x on x.tableoid = e.refclassid and x.oid = e.refobjid
+		where e.classid = d.refclassid and e.objid = d.refobjid and e.deptype = 'e' and extname = 'citext')`
 
 // deparseFunction omits the bodies that Sabot cannot compile.
 const deparseFunction = `
@@ -333,11 +344,10 @@ func (l *definitionLister) listObjects(ctx context.Context) (_ []listedDefinitio
 	if l.incarnation, err = incarnationOf(ctx, l.db); err != nil {
 		return nil, err
 	}
-	mirrored, err := l.mirroredRelations(ctx)
-	if err != nil {
+	if l.mirrored, err = l.mirroredRelations(ctx); err != nil {
 		return nil, err
 	}
-	listed, err := queryJSON[listedDefinition](ctx, l.db, definitionsQuery, maxDefinitions, mirrored)
+	listed, err := queryJSON[listedDefinition](ctx, l.db, definitionsQuery, maxDefinitions, l.mirrored)
 	for i, d := range listed {
 		listed[i].ID = l.idOf(d.Kind, d.OID)
 		if l.assumesGrants {
@@ -390,7 +400,11 @@ func (l *definitionLister) deparse(ctx context.Context, objects []listedDefiniti
 		}
 		row.IsBound = row.Called != nil
 		for _, oid := range row.Called {
-			row.Calls = append(row.Calls, l.idOf(connectors.FunctionDefinition, oid))
+			id := l.idOf(connectors.FunctionDefinition, oid)
+			if oid < 0 {
+				id = l.idOf(connectors.OperatorDefinition, -oid)
+			}
+			row.Calls = append(row.Calls, id)
 		}
 		row.Version = objects[i].Version
 		known[objects[i].ID] = row.Definition

@@ -130,7 +130,7 @@ func (d Database) tables(ctx context.Context, req connectors.TablesRequest) ([]c
 			Unreadable: s.unreadable(c), Problem: s.problem(c, user), Rows: c.Rows, Bytes: c.Bytes,
 			ID: tableID(incarnation, c.OID), KeySQL: s.keySQL(c, user), Owner: c.Owner,
 			GeneratedFrom: c.generatedFrom(), HasRowSecurity: c.HasRowSecurity,
-			OfStranger: slices.Contains(strangers, c.Owner),
+			OfStranger: slices.Contains(strangers, c.Owner), HasChildren: c.Partitioned || len(c.Children) > 0,
 		})
 		c.noteRowSecurity(ctx)
 		if len(s.obstacles(c, user).problems) == 0 {

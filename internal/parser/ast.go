@@ -59,6 +59,7 @@ type Operation struct {
 	Op         string
 	Quantifier string // "any" or "all" if the right operand is an array to compare with
 	Args       []Expr
+	BuiltIn    bool // it is written as OPERATOR(pg_catalog.op)
 }
 
 // Call is a call of a scalar, aggregate or window function. Keyword forms such as
@@ -71,7 +72,7 @@ type Call struct {
 	Named       []SelectItem // arguments of the form name => value, which follow Args
 	Star        bool         // count(*)
 	Distinct    bool
-	BuiltIn     bool      // it is qualified with pg_catalog
+	BuiltIn     bool      // it is qualified with pg_catalog, or is part of the syntax of SQL
 	Final       bool      // FINAL precedes it in MEASURES
 	Variadic    bool      // the last argument is an array of the remaining ones
 	OrderBy     []SortKey // inside the parentheses
@@ -98,6 +99,7 @@ type TypeName struct {
 	Children  []*TypeName
 	Fields    []string // of a struct, parallel to Children
 	Schema    string   // in lower case; empty if the name is not qualified
+	Written   string   // Name as Postgres would store it; empty if it is qualified with pg_catalog
 	Collation string   // of a column or a domain; may be empty
 
 	// Defined is the enum or domain that the name denotes. The parser leaves it nil; see UserTypes.Resolve.

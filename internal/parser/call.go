@@ -20,10 +20,16 @@ func (p *parser) functionName() (name FunctionName) {
 	return name
 }
 
+// syntaxFunctions lists the keywords that look like functions. Postgres does not look them up, so a user's
+// function of such a name needs quotes or a schema.
+var syntaxFunctions = wordSet("coalesce extract greatest grouping least normalize nullif position trim")
+
 // call parses a function call with its clauses.
 func (p *parser) call() Expr {
+	isSyntax := syntaxFunctions[p.peek(0).key]
 	name := p.functionName()
-	c := &Call{Name: strings.ToLower(name.Name), Written: name, BuiltIn: name.Schema == "pg_catalog"}
+	c := &Call{Name: strings.ToLower(name.Name), Written: name}
+	c.BuiltIn = name.Schema == "pg_catalog" || (isSyntax && name.Schema == "")
 	p.expect("(")
 	switch c.Name {
 	case "cast", "try_cast":
@@ -99,6 +105,7 @@ func (p *parser) nullTreatment() string { return p.takeAny("ignore nulls", "resp
 func (p *parser) keywordArguments(c *Call, keywords ...string) {
 	for ; len(keywords) > 0 && p.take(keywords[0]); keywords = keywords[1:] {
 		c.Args = append(c.Args, p.expr())
+		c.BuiltIn = true
 	}
 }
 

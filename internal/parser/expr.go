@@ -66,6 +66,7 @@ func (p *parser) above(minPrec int) (left Expr) {
 	}
 	for {
 		left = p.unwrapOperator(left)
+		isQualified := p.seesQualifiedOperator()
 		switch prec := infixPrecedence[p.peek(0).key]; {
 		case precZone > minPrec && p.take("at", "time", "zone"):
 			left = p.operation(first.Start, "timezone", p.above(precZone), left)
@@ -90,6 +91,7 @@ func (p *parser) above(minPrec int) (left Expr) {
 				continue
 			}
 			o := p.binary(left, op, prec)
+			o.BuiltIn = isQualified
 			if prec == precCompare && o.Quantifier == "" && infixPrecedence[p.peek(0).key] == precCompare {
 				p.fail("comparisons do not chain: write a < b and b < c")
 			}
@@ -416,4 +418,10 @@ func (p *parser) unwrapOperator(left Expr) Expr {
 	p.at += 5
 	p.tokens[p.at] = p.tokens[p.at-1]
 	return left
+}
+
+// seesQualifiedOperator reports whether the next token stems from unwrapOperator. The dot of its schema
+// then precedes the token's original.
+func (p *parser) seesQualifiedOperator() bool {
+	return p.at >= 2 && p.tokens[p.at-2].key == "." && p.tokens[p.at-1].Span == p.peek(0).Span
 }

@@ -71,8 +71,7 @@ func (p *parser) fromOperand() (f From) {
 		p.functionAlias(call)
 		f = call
 	default:
-		p.take("only")
-		table := &TableRef{Name: p.qualifiedName(), MayHaveAlias: true}
+		table := &TableRef{Only: p.take("only"), Name: p.qualifiedName(), MayHaveAlias: true}
 		if p.take("for", "system_time", "as", "of") {
 			table.AsOf = p.expr()
 		}

@@ -197,7 +197,8 @@ func (l *Lowering) operation(o *Operation) plan.Expr {
 	}
 	switch {
 	case negations[op] != "":
-		return l.lower(&Operation{o.Span, negations[op], dualQuantifier[o.Quantifier], a}).Not()
+		positive := &Operation{Span: o.Span, Op: negations[op], Quantifier: dualQuantifier[o.Quantifier], Args: a, BuiltIn: true}
+		return l.lower(positive).Not()
 	case o.Quantifier != "":
 		return plan.Call(o.Quantifier, op, l.lower(a[0]), l.lower(a[1]))
 	case op == "slice":

@@ -84,6 +84,7 @@ type From interface{ Pos() *Span }
 type TableRef struct {
 	Span
 	Name  []Ident
+	Only  bool // ONLY precedes the name
 	AsOf  Expr // of FOR SYSTEM_TIME AS OF; may be nil
 	Alias Alias
 	// MayHaveAlias is false after TABLE, and in the argument of a function.

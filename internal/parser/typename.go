@@ -24,11 +24,16 @@ func (p *parser) typeName() *TypeName {
 	} else if t.Name == "" && p.peek(0).kind == text {
 		t.Name = strings.ToLower(p.next().text)
 	} else if t.Name == "" {
-		t.Name = strings.ToLower(p.identifier().Name)
+		t.Written = Ident{Identifier: p.identifier()}.Normalized()
+		t.Name = strings.ToLower(t.Written)
 	}
 	if p.statements && p.sees(".") && types.Named(t.Name) == nil { // the dot after a built-in type selects a field
 		p.next()
-		t.Schema, t.Name = t.Name, strings.ToLower(p.identifier().Name)
+		t.Written = Ident{Identifier: p.identifier()}.Normalized()
+		t.Schema, t.Name = t.Name, strings.ToLower(t.Written)
+	}
+	if qualified {
+		t.Written = ""
 	}
 	// In Postgres' catalog, _int4 is the name of int4[].
 	if element, ok := strings.CutPrefix(t.Name, "_"); ok && t.Schema == "" && types.Named(element) != nil {

@@ -159,6 +159,16 @@ func (m Mirror) CheckReplacement(e Edition, class ObjectClass, schema, name, own
 	return err
 }
 
+// HasDropped reports whether an edition knew an object of some name that no longer exists.
+func (m Mirror) HasDropped(e Edition, class ObjectClass, name string) bool {
+	for _, d := range m.Dropped {
+		if _, was := d.Formerly.In(e, "", ""); d.Class == class && was == name {
+			return true
+		}
+	}
+	return false
+}
+
 // CheckTarget is CheckReplacement for the relation to which a statement is bound.
 func (p *Plan) CheckTarget(e Edition, t Target) error {
 	m := p.MirrorOf(t.Mirror)

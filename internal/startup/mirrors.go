@@ -233,6 +233,7 @@ func (p *mirrorPlanner) request(m *mirror.Mirror) connectors.TablesRequest {
 	req := connectors.TablesRequest{Env: p.env.ForConnectors(p.last.GetRun()), Mirror: m.Name, Matches: m.Matches}
 	req.First = p.intent.StartOver || !hasProgress(p.last) || p.was.Node(m.Name) == nil
 	req.OnDemand = m.IsOnDemand()
+	req.IsBuiltIn = m.IsBuiltIn
 	req.Notice = p.env.noticeOnce
 	req.Warn = func(text string) { p.env.noticeOnce(fmt.Sprintf("Warning: mirror %q: %s.", m.Name, text)) }
 	return req

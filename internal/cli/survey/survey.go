@@ -23,6 +23,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors/postgres"
 	"github.com/sabot-stream/sabot/internal/base/dryrun"
 	"github.com/sabot-stream/sabot/internal/plan/mirror"
+	"github.com/sabot-stream/sabot/internal/sql/binder"
 	"github.com/sabot-stream/sabot/internal/sql/frontend"
 )
 
@@ -124,6 +125,7 @@ func Database(ctx context.Context, url, job, name string) (*Survey, error) {
 		s.Publication, s.Preparation = preparation.Publication, statementsFor(preparation, s.Tables)
 	}
 	if pg, ok := db.(postgres.Database); ok {
+		req.IsBuiltIn = binder.IsBuiltIn
 		s.Defaults, s.definitions, err = pg.DefinitionsOnceGranted(ctx, req)
 	}
 	return s, err

@@ -20,6 +20,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/plan/mirror"
 	"github.com/sabot-stream/sabot/internal/planner"
+	"github.com/sabot-stream/sabot/internal/sql/binder"
 	"github.com/sabot-stream/sabot/internal/sql/sourcedb"
 	"github.com/sabot-stream/sabot/sqljob"
 )
@@ -92,6 +93,7 @@ func (s *Survey) newTrial(job, name string) (*trial, error) {
 	if err != nil {
 		return nil, err
 	}
+	m.IsBuiltIn = binder.IsBuiltIn
 	listed := slices.Clone(s.listed)
 	var keyless []plan.Target
 	for i, table := range listed {

@@ -148,6 +148,7 @@ func (m *Mirror) decideTable(f Facts, was plan.MirrorTable, listed connectors.Li
 	t.Columns = slices.DeleteFunc(columnNames(listed.Schema), func(name string) bool { return hasColumn(excluded, name) })
 	t.ID, t.ColumnIDs = listed.ID, columnIDs(listed, t.Columns)
 	t.Owner = listed.Owner
+	t.HasChildren = listed.HasChildren
 	if m.IsOnDemand() {
 		return offerToQueries(t, listed)
 	}

@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/plan"
 )
@@ -15,17 +16,33 @@ func (m *Mirror) Admit(listed []connectors.Definition, earlier map[string]string
 		if d.IsRelation() && !m.Matches(connectors.TableName{Schema: d.Schema, Table: d.Name}) {
 			continue
 		}
+		if d.Owner == "" { // It has no text, and only keeps statements from using another object.
+			admitted = append(admitted, plan.MirrorDefinition{Definition: d})
+			continue
+		}
 		pattern, problem := m.exclusionOf(d, earlier[d.ID])
 		if pattern != "" {
 			exclusions[d.ID] = pattern
 			d.Problem = problem
 			d.SQL, d.Version = "", "" // The next listing reads it again, since the patterns may change.
 		}
-		if pattern == "" || d.IsRelation() {
+		switch {
+		case pattern == "" || d.IsRelation():
 			admitted = append(admitted, plan.MirrorDefinition{Definition: d})
+		case m.hasBuiltInNamesake(d): // The built-in one must not take its place.
+			name := connectors.Definition{Kind: d.Kind, Schema: d.Schema, Name: d.Name, ID: d.ID, Owner: d.Owner}
+			name.Problem = "the mirror excludes it"
+			admitted = append(admitted, plan.MirrorDefinition{Definition: name})
 		}
 	}
 	return admitted, exclusions
+}
+
+func (m *Mirror) hasBuiltInNamesake(d connectors.Definition) bool {
+	if d.Kind == connectors.FunctionDefinition {
+		return m.IsBuiltIn != nil && m.IsBuiltIn(d.Name)
+	}
+	return types.Named(d.Name) != nil
 }
 
 // exclusionOf returns the pattern that excludes a definition or one of its columns, or "". The

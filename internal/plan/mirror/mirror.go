@@ -61,6 +61,8 @@ type Mirror struct {
 	From connectors.Database
 	// Verification is not part of the plan, so changing it is no edit.
 	Verification Verification
+	// IsBuiltIn is as in connectors.TablesRequest. The SQL front end sets it.
+	IsBuiltIn func(function string) bool
 
 	to              connectors.MirrorSink // may be nil
 	settings        []settings

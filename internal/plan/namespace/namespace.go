@@ -76,13 +76,14 @@ type Catalog struct {
 	byName       map[string][]*Relation // in lower case
 	byTarget     map[plan.Target]*Relation
 	unmaintained []*Relation
+	shadowing    map[plan.Target]bool // as in connectors.Defaults
 }
 
 // Of returns the catalog of a plan, of which it uses the job's name, the script and the mirrors.
 // others has the relations that a Go program adds to the job's own schema, by name.
 func Of(p *plan.Plan, others map[string]Kind) *Catalog {
 	c := &Catalog{Job: p.Job, Schemas: []string{Public, p.Job}, defaults: []string{Public},
-		byName: map[string][]*Relation{}, byTarget: map[plan.Target]*Relation{}}
+		byName: map[string][]*Relation{}, byTarget: map[plan.Target]*Relation{}, shadowing: map[plan.Target]bool{}}
 	for i := range p.Script {
 		c.addStatement(&p.Script[i])
 	}
@@ -146,6 +147,9 @@ func (c *Catalog) addMirror(m plan.Mirror) {
 			c.unmaintained = append(c.unmaintained, r)
 			c.Schemas = append(c.Schemas, d.Schema)
 		}
+	}
+	for _, name := range m.Shadowing {
+		c.shadowing[plan.Target{Mirror: m.Name, Schema: name.Schema, Name: name.Table}] = true
 	}
 	if schemas = slices.Compact(schemas); len(schemas) == 1 {
 		c.defaults = append(c.defaults, schemas[0])
@@ -235,12 +239,32 @@ func (c *Catalog) Resolve(s Scope, name []plan.Identifier) (*Relation, error) {
 // copies, since queries cannot read them, and a script often has views of the same names.
 func (c *Catalog) search(s Scope, schemas []string, id plan.Identifier) (*Relation, error) {
 	listed := Scope{Sees: func(r *Relation) bool { return r.Kind != CopiedTable && s.sees(r) }}
-	for _, schema := range schemas {
-		if r, err := c.OnPath(listed, schema, id); r != nil || err != nil {
-			return r, err
+	// A name in another case counts only if no schema has the exact name.
+	for _, id := range []plan.Identifier{{Name: id.Name, Quoted: true}, id} {
+		for i, schema := range schemas {
+			r, err := c.OnPath(listed, schema, id)
+			if r != nil {
+				err = c.CheckUnshadowed(r, schemas[:i])
+			}
+			if err != nil {
+				return nil, err
+			} else if r != nil {
+				return r, nil
+			}
 		}
 	}
 	return nil, nil
+}
+
+// CheckUnshadowed returns an error if the database of r would find another relation in one of some schemas.
+func (c *Catalog) CheckUnshadowed(r *Relation, schemas []string) error {
+	for _, schema := range schemas {
+		if c.shadowing[plan.Target{Mirror: r.Target.Mirror, Schema: schema, Name: r.Name}] {
+			return sqlstate.UndefinedTable.Errorf("in the database, %s means %s.%[1]s, which the job cannot read: add it to "+
+				"the tables of mirror %[3]q, or write %[4]s.%[1]s", r.Name, schema, r.Target.Mirror, r.Schema)
+		}
+	}
+	return nil
 }
 
 // In is like Resolve, but looks only in one schema.

@@ -157,6 +157,9 @@ func (j *Job) Add(spec plan.Spec, inputs ...*Stream) *Stream {
 	return &Stream{j, n}
 }
 
+// Node returns the node with a name, or nil.
+func (j *Job) Node(name string) *plan.Node { return j.named[name] }
+
 // IsUnnamed reports whether a node has a generated name.
 func (j *Job) IsUnnamed(n *plan.Node) bool { return j.automatic[n] }
 

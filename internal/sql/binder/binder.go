@@ -45,6 +45,8 @@ type Entry struct {
 	View  *View
 	// SystemColumns counts the last columns of Table that * omits, such as tableoid.
 	SystemColumns int
+	// HasChildren means that Table includes the rows of its partitions or heirs, which ONLY would omit.
+	HasChildren bool
 	// Names replaces the name of each column of Table, unless it is nil. An empty name hides its column.
 	Names []string
 	// Excluded has the columns that a mirror withholds from Table. A query may name them, but fails if its

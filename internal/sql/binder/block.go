@@ -27,6 +27,7 @@ type block struct {
 	deferred      map[string]*deferred // by column
 	computed      []plan.Expr          // the expressions that node has as columns
 
+	rivals    *rivals // nil until the first expression
 	branches  []branch
 	invoked   []invoked
 	groupedBy groupWindow

@@ -18,8 +18,11 @@ import (
 type DatabaseCatalog interface {
 	// DatabaseFunctions returns the overloads that a call may denote.
 	DatabaseFunctions(parser.FunctionName) []*Function
-	// DatabaseType returns an enum or a domain, or nil if there is none of that name.
+	// DatabaseType returns an enum or a domain, or nil if the name denotes no type of the database. It is
+	// also asked for the names of built-in types.
 	DatabaseType(*parser.TypeName) (*parser.UserType, error)
+	// DatabaseOperators returns the operators and casts that the database would consider.
+	DatabaseOperators() []Operator
 }
 
 // Origin identifies a definition in a mirrored database. It is zero for any other definition.

@@ -24,11 +24,13 @@ func (k *block) lower(tree parser.Expr) plan.Expr {
 			}
 			if ok {
 				algebra.CheckSize(e)
+				k.checkRivals(tree, e)
 			}
 			return e, ok, nil
 		},
 		Finish: func(tree parser.Expr, e plan.Expr) plan.Expr {
 			e = k.guarded(k.finish(tree, k.withFlagOperands(tree, k.inferOperands(tree, e))))
+			k.checkRivals(tree, e)
 			algebra.CheckSize(e)
 			k.Spend(len(e.Args))
 			parts = append(parts, bound{*tree.Pos(), e})
@@ -130,7 +132,7 @@ func (k *block) expandRows(o *parser.Operation) *parser.Operation {
 	if !expanded {
 		return nil
 	}
-	return &parser.Operation{Span: o.Span, Op: o.Op, Quantifier: o.Quantifier, Args: args}
+	return &parser.Operation{Span: o.Span, Op: o.Op, Quantifier: o.Quantifier, Args: args, BuiltIn: o.BuiltIn}
 }
 
 // comparedFields is like fieldsOf for an operand of a comparison, and returns nil for other operations.

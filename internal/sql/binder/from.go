@@ -97,6 +97,10 @@ func (b *Binder) tableRef(f *parser.TableRef, outer *scope) source {
 	}
 	entry, err := b.env.Catalog.Relation(f.Name)
 	b.check(f, sqlstate.UndefinedTable, err)
+	if f.Only && entry.HasChildren {
+		b.fail(f, sqlstate.Unsupported, "ONLY is not supported for the table %q, which has partitions or inheritance "+
+			"children: omit it to read their rows too", name)
+	}
 	if entry.Table != nil {
 		return b.scanEntry(entry, name, f.Alias).hiding(entry.SystemColumns)
 	}

@@ -20,6 +20,8 @@ type Function struct {
 	Catalog Catalog // resolves the names in its text
 	Origin  Origin
 	Problem error // why it cannot be called; may be nil
+	// PrecedesBuiltIn means that its schema comes before pg_catalog in the search path.
+	PrecedesBuiltIn bool
 
 	// External is nil for SQL. Otherwise, it takes the fields of Arguments and returns a Result. These
 	// are cast from and to the declared types.

@@ -213,7 +213,8 @@ func (k *block) valueOfRows(v *invocation) plan.Expr {
 
 // userTable binds a user-defined set-returning function in FROM as a lateral subquery.
 func (b *Binder) userTable(f *parser.TableFunction, lateral *scope) (_ source, ok bool) {
-	if !slices.ContainsFunc(b.overloadsOf(f.Name, f.Written), func(f *Function) bool { return f.ReturnsSet }) {
+	mayReturnSet := func(f *Function) bool { return f.ReturnsSet || f.Problem != nil }
+	if !slices.ContainsFunc(b.overloadsOf(f.Name, f.Written), mayReturnSet) {
 		return source{}, false
 	}
 	k := b.newBlock(f, algebra.Unit(), &scope{outer: lateral})

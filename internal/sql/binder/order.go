@@ -49,6 +49,10 @@ func (k *block) outputIndex(c clause, tree parser.Expr, items []item) int {
 		if len(n.Parts) > 1 || found == nil {
 			break
 		}
+		exact := plan.Identifier{Name: parser.Ident{Identifier: n.Parts[0]}.Normalized(), Quoted: true}
+		if items[found[0]].name != exact.Name && Find(k.scope.columns, outputName, exact) != nil {
+			break // Postgres would not find the output, whose name is in another case.
+		}
 		if slices.ContainsFunc(found, func(i int) bool { return !algebra.Equal(items[i].expr, items[found[0]].expr) }) {
 			k.fail(n, sqlstate.AmbiguousColumn, "%s %q is ambiguous", c.name, n.Parts[0].Name)
 		}

@@ -81,6 +81,7 @@ func (s *scope) table(id plan.Identifier) *table {
 // Each level tries [[database.]schema.]table.column, then column, and any further parts select
 // fields. The name of a table alone stands for its row.
 func (b *Binder) resolve(s *scope, n *parser.Name) (plan.Expr, string) {
+	n = s.preferringExactCase(n)
 	for level := s; level != nil; level = level.outer {
 		for _, qualifiers := range []int{1, 2, 3, 0} {
 			if len(n.Parts) <= qualifiers {
@@ -126,6 +127,37 @@ func (b *Binder) resolve(s *scope, n *parser.Name) (plan.Expr, string) {
 	}
 	b.noColumn(n, s)
 	return plan.Expr{}, ""
+}
+
+// preferringExactCase quotes the first part of a name if it would otherwise find a column or a table
+// that is spelled in another case, although Postgres would find a parameter or an outer column.
+func (s *scope) preferringExactCase(n *parser.Name) *parser.Name {
+	if n.Parts[0].Quoted {
+		return n
+	}
+	want := strings.ToLower(n.Parts[0].Name)
+	var hasExact, hasOther bool
+	note := func(name string) {
+		hasExact = hasExact || name == want
+		hasOther = hasOther || (name != want && strings.EqualFold(name, want))
+	}
+	for level := s; level != nil; level = level.outer {
+		for _, c := range level.columns {
+			note(c.Name)
+		}
+		for _, t := range level.tables {
+			note(t.name)
+		}
+		if level.function != nil && level.function.parameterNamed(want) >= 0 {
+			hasExact = true
+		}
+	}
+	if !hasExact || !hasOther {
+		return n
+	}
+	exact := &parser.Name{Span: n.Span, Parts: slices.Clone(n.Parts)}
+	exact.Parts[0] = plan.Identifier{Name: want, Quoted: true}
+	return exact
 }
 
 // impliedWindowTime resolves Flink's window_time, which accompanies each window_end but is not a

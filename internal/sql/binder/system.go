@@ -33,6 +33,8 @@ func (b *Binder) systemType(name *parser.TypeName) arrow.DataType {
 	switch {
 	case !hasCatalog, name.Defined != nil, name.Modifiers != nil, name.Name == "char":
 		return nil
+	case name.Schema != "" && name.Schema != "information_schema": // such as the domain public.name
+		return nil
 	case name.Name == "array" && len(name.Children) == 1:
 		if element := b.systemType(name.Children[0]); element != nil {
 			return types.ListOf(element)

@@ -172,9 +172,6 @@ func (b *Binder) duration(at node, v types.Value) time.Duration {
 // withSourceTypes returns a copy of a type name in which the types of other databases are resolved,
 // at any depth. It returns nil if there are none.
 func (b *Binder) withSourceTypes(name *parser.TypeName) *parser.TypeName {
-	if _, err := name.Type(); err == nil {
-		return nil
-	}
 	resolved := *name
 	resolved.Children = slices.Clone(name.Children)
 	for i, child := range name.Children {
@@ -183,7 +180,7 @@ func (b *Binder) withSourceTypes(name *parser.TypeName) *parser.TypeName {
 	if !slices.Equal(resolved.Children, name.Children) {
 		return &resolved
 	}
-	if name.Children != nil || name.Defined != nil { // it is invalid for another reason
+	if name.Children != nil || name.Defined != nil {
 		return nil
 	}
 	if resolved.Defined = b.findType(name); resolved.Defined == nil {
@@ -193,23 +190,33 @@ func (b *Binder) withSourceTypes(name *parser.TypeName) *parser.TypeName {
 	return &resolved
 }
 
-// findType searches the columns that the statement has read, and then the catalog. The name may
-// omit any schema. The result is nil if there is no such enum or domain.
+// findType returns the enum or domain that a name denotes, or nil if there is none or the type is built in.
+// The name may omit any schema.
 func (b *Binder) findType(name *parser.TypeName) *parser.UserType {
+	var listed *parser.UserType
+	if catalog, ok := b.env.Catalog.(DatabaseCatalog); ok {
+		var err error
+		listed, err = catalog.DatabaseType(name)
+		b.check(name, sqlstate.Unsupported, err)
+	}
+	if _, err := name.Type(); err == nil && listed == nil {
+		return nil
+	}
 	matches := func(t arrow.DataType) bool {
 		schema, own := pgtypes.SplitName(t)
 		inSchema := name.Schema == "" || name.Schema == strings.ToLower(schema)
 		return types.IsEnum(t) && inSchema && name.Name == strings.ToLower(own)
 	}
-	if i := slices.IndexFunc(b.Enums(), matches); i >= 0 {
-		return &parser.UserType{Type: b.Enums()[i]}
-	}
-	if catalog, ok := b.env.Catalog.(DatabaseCatalog); ok {
-		t, err := catalog.DatabaseType(name)
-		b.check(name, sqlstate.Unsupported, err)
-		if t != nil {
-			return t
+	// A column keeps its labels while the enum gains more, so the name must mean the type of that column.
+	for _, t := range b.Enums() {
+		isOther := listed != nil && (listed.IsDomain() ||
+			(matches(listed.Type) && pgcatalog.TypeName(listed.Type) != pgcatalog.TypeName(t)))
+		if matches(t) && !isOther {
+			return &parser.UserType{Type: t}
 		}
+	}
+	if listed != nil {
+		return listed
 	}
 	if catalog, ok := b.env.Catalog.(SystemCatalog); ok {
 		t, err := catalog.FindType(matches)

@@ -64,7 +64,7 @@ func (k *block) resolveCall(c *parser.Call) (best *invocation) {
 	_, err := k.TypeOf(plan.Expr{Op: plan.OpCall, Func: c.Name, Args: args})
 	_, isUnknown := errors.AsType[*kernel.UnknownFunctionError](err)
 	switch {
-	case best == nil && (isAggregate || !isUnknown):
+	case best == nil && (isAggregate || !isUnknown) && (overloads[0].Catalog == nil || k.mayIgnoreOverloads(c, args)):
 		return nil
 	case best == nil:
 		var given []string
@@ -73,9 +73,10 @@ func (k *block) resolveCall(c *parser.Call) (best *invocation) {
 		}
 		k.fail(c, sqlstate.UndefinedFunction, "there is no function %s(%s): did you mean %s?", c.Name,
 			strings.Join(given, ", "), overloads[0].Signature())
-	case best.Catalog != nil && c.Written.Schema != "": // The schema rules out a built-in function.
-	case best.Catalog != nil && (best.repeatsBuiltIn() || (isAggregate && prefersBuiltIn(c.Name, args, least))):
-		return nil // pg_catalog comes first in the search path.
+	case best.Catalog != nil:
+		if k.yieldsToBuiltIn(best, c, args) {
+			return nil
+		}
 	case err == nil && (prefersBuiltIn(c.Name, args, least) || slices.ContainsFunc(k.inlining, best.is)):
 		// For example, round(float8, int) is often defined in terms of the built-in round(numeric, int).
 		return nil

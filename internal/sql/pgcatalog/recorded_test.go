@@ -26,6 +26,9 @@ var recordedQueries = map[string]string{
 				when t.oid >= 10000 then 'record[]'::regtype::oid else t.oid end, attnotnull), ' ' order by attnum)
 			from pg_attribute join pg_type t on t.oid = atttypid where attrelid = c.oid and attnum > 0) as columns
 		from pg_class c where relkind in ('r', 'v') order by 2, 3`,
+	"operators": `select oprname, concat_ws(' ', nullif(oprleft, 0), oprright) as operands from pg_operator order by oid`,
+	"implicit_casts": `select castsource, casttarget from pg_cast where castcontext = 'i' and castsource <> casttarget
+		order by 1, 2`,
 	"keywords": `select * from pg_get_keywords() order by word collate "C"`,
 	"pg_settings": `select name, unit, category, context, vartype from pg_settings
 		where context in ('user', 'internal') and category <> 'Developer Options' order by name collate "C"`,

@@ -53,7 +53,10 @@ func (s *snapshot) entryOf(found jobRelation) (entry binder.Entry, err error) {
 		entry.View = s.databasesOf(found.catalog).View(found.named.Target)
 	case namespace.Table:
 		entry.Table, err = s.tableOfMirror(s.ctx, found)
-		entry.Excluded = excludedFrom(found.catalog.Plan, found.named.Target)
+		t := found.named.Target
+		listed, _ := found.catalog.Plan.MirrorOf(t.Mirror).Table(t.Schema, t.Name)
+		entry.HasChildren = listed.HasChildren
+		entry.Excluded = listed.Excluded
 	default:
 		entry.Table, err = s.tableOfView(s.ctx, found)
 	}

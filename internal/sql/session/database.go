@@ -183,7 +183,16 @@ func (s *snapshot) DatabaseType(name *parser.TypeName) (*parser.UserType, error)
 	if !s.runsOnce() {
 		return nil, nil
 	}
-	return s.databases(true).DatabaseType(name)
+	_, unknown := name.Type()
+	return s.databases(unknown != nil || name.Schema != "").DatabaseType(name)
+}
+
+// DatabaseOperators implements binder.DatabaseCatalog.
+func (s *snapshot) DatabaseOperators() []binder.Operator {
+	if s.firstJob == nil {
+		return nil
+	}
+	return s.databasesOf(s.firstJob).DatabaseOperators() // Unlike functions, they have no text that needs a grant.
 }
 
 // insideView is the binder.Catalog of a client's plain view, which sees its own edition of the names.
@@ -231,6 +240,9 @@ func (v insideView) DatabaseFunctions(name parser.FunctionName) []*binder.Functi
 func (v insideView) DatabaseType(name *parser.TypeName) (*parser.UserType, error) {
 	return v.own.DatabaseType(name)
 }
+
+// DatabaseOperators implements binder.DatabaseCatalog.
+func (v insideView) DatabaseOperators() []binder.Operator { return v.own.DatabaseOperators() }
 
 // describeDatabaseViews fills the cache of published.Catalog.DescribeView, oldest first, while other
 // statements can run. The caller holds the lock.

@@ -242,9 +242,17 @@ func (x *execution) searchSchema(ctx context.Context, schema string, find finder
 func (x *execution) searchAlongPath(ctx context.Context, name []parser.Ident, open opener) (
 	found jobRelation, err error) {
 	var jobs []string
-	for _, schema := range x.searchPath() {
+	path := x.searchPath()
+	for i, schema := range path {
 		find := func(c *published.Catalog) (*namespace.Relation, error) {
-			return c.OnPath(c.Scope(), schema, parser.Identifiers(name)[0])
+			r, err := c.OnPath(c.Scope(), schema, parser.Identifiers(name)[0])
+			if r == nil {
+				return nil, err
+			}
+			if err := c.CheckUnshadowed(r, path[:i]); err != nil {
+				return nil, err
+			}
+			return r, nil
 		}
 		var job string
 		if schema == namespace.Public && x.isLocal(name) {

@@ -80,3 +80,11 @@ func (d Databases) DatabaseType(name *parser.TypeName) (*parser.UserType, error)
 	}
 	return nil, nil
 }
+
+// DatabaseOperators implements binder.DatabaseCatalog.
+func (d Databases) DatabaseOperators() (all []binder.Operator) {
+	for _, m := range d.Mirrors {
+		all = append(all, d.scopeIn(m).DatabaseOperators()...)
+	}
+	return all
+}

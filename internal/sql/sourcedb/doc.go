@@ -13,5 +13,8 @@
 //   - It reads only the relations that its owner may read in full.
 //   - A function or type that is created later does not change the meaning of a stored statement.
 //
+// Each name, operator and cast means what it means in the database, or the statement fails. An object that
+// cannot be used therefore remains a candidate, and refuses the statements that choose it.
+//
 // The package does no I/O, and no definition ever runs in the database.
 package sourcedb

@@ -16,6 +16,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/sql/algebra"
 	"github.com/sabot-stream/sabot/internal/sql/binder"
+	"github.com/sabot-stream/sabot/internal/sql/pgcatalog"
 )
 
 // scope resolves the names of one text in a database. It is also the binder.Catalog of a definition.
@@ -78,10 +79,16 @@ func (s scope) Relation(name []parser.Ident) (binder.Entry, error) {
 			}
 		}
 		if t, ok := s.mirror.Table(schema, own); ok {
-			return s.read(s.mirror.TargetOf(t))
+			entry, err := s.read(s.mirror.TargetOf(t))
+			entry.HasChildren = t.HasChildren
+			return entry, err
 		}
 		if d, ok := s.mirror.View(schema, own); ok {
 			return s.entryOf(d)
+		}
+		if slices.Contains(s.mirror.Shadowing, connectors.TableName{Schema: schema, Table: own}) {
+			qualifier = schema
+			break
 		}
 	}
 	return binder.Entry{}, problem(sqlstate.UndefinedTable, "it reads %s, which is not among the tables of mirror %q",
@@ -128,7 +135,7 @@ func (s scope) mayReadInputs(d plan.MirrorDefinition, seen map[string]bool) bool
 
 func (s scope) view(d plan.MirrorDefinition) *binder.View {
 	view := &binder.View{Source: d.SQL, Origin: originOf(d)}
-	view.Query, view.Problem = parse[*parser.Query](s.checked(d))
+	view.Query, view.Problem = parseChecked[*parser.Query](s, d)
 	view.Catalog = s.inside(d)
 	return view
 }
@@ -136,18 +143,16 @@ func (s scope) view(d plan.MirrorDefinition) *binder.View {
 // maxDepth bounds the nesting of definitions. Postgres allows views that read each other.
 const maxDepth = 100
 
-// checked returns a definition with any problem that its text does not show.
-func (s scope) checked(d plan.MirrorDefinition) plan.MirrorDefinition {
+// parseChecked is like parse, but also reports the problems that the text of a definition does not show.
+func parseChecked[T parser.Statement](s scope, d plan.MirrorDefinition) (T, error) {
 	if s.depth >= maxDepth {
 		d.Problem = fmt.Sprintf("it reads itself, or is nested in %d other definitions", maxDepth)
 	}
-	for _, id := range d.Calls { // A built-in function must not take the place of an excluded one.
-		isListed := slices.ContainsFunc(s.mirror.Definitions, func(f plan.MirrorDefinition) bool { return f.ID == id })
-		if !isListed && d.Problem == "" {
-			d.Problem = "it calls a function that the mirror does not list"
-		}
+	tree, err := parse[T](d)
+	if err == nil {
+		err = s.checkCalls(d, tree)
 	}
-	return d
+	return tree, err
 }
 
 // File implements binder.Catalog.
@@ -185,7 +190,8 @@ func (s scope) find(schema string, equal func(a, b string) bool, name string, ki
 // DatabaseFunctions implements binder.DatabaseCatalog.
 func (s scope) DatabaseFunctions(name parser.FunctionName) (overloads []*binder.Function) {
 	found, newer := s.find(name.Schema, func(a, b string) bool { return a == b }, name.Name, connectors.FunctionDefinition)
-	if found == nil && newer == nil {
+	isDropped := s.mirror.HasDropped(s.edition, plan.FunctionClass, name.Name)
+	if found == nil && newer == nil && !isDropped {
 		return nil
 	}
 	if s.within.IsBound {
@@ -197,27 +203,48 @@ func (s scope) DatabaseFunctions(name parser.FunctionName) (overloads []*binder.
 		return overloads
 	}
 	isBuiltIn := binder.IsBuiltIn(strings.ToLower(name.Name))
-	if found == nil && !isBuiltIn { // The function has been dropped and created again.
+	if found == nil && (!isBuiltIn || isDropped) { // The function has been dropped and created again.
 		found = newer
 	}
-	schemaOf := map[string]string{} // by signature
-	hasRivals := slices.ContainsFunc(found, func(d plan.MirrorDefinition) bool { return d.Owner != found[0].Owner })
+	if found == nil && isDropped && isBuiltIn && !pgcatalog.InPostgres(name.Name) {
+		return []*binder.Function{s.function(dropped(connectors.FunctionDefinition, name.Name))}
+	}
+	owners := map[string]bool{}
 	for _, d := range found {
-		// Postgres would consider this overload, so ignoring it could give other rows.
-		if hasRivals && !s.isOfClient && !s.trusts(d.Owner) {
+		if d.Owner != "" {
+			owners[d.Owner] = true
+		}
+	}
+	schemaOf := map[string]string{} // by signature
+	for _, d := range found {
+		// Postgres would consider these overloads, so ignoring them could give other rows.
+		switch {
+		case len(owners) > 1 && !s.isOfClient && !s.trusts(d.Owner):
 			d.Problem = fmt.Sprintf("it overloads the function of another role, and its owner %q may not read all tables",
 				d.Owner)
-		}
-		if isBuiltIn && name.Schema == "" && len(s.mirror.Denied[d.Owner]) > 0 {
-			continue // Any role could otherwise change what lower or sum returns; see CVE-2018-1058.
+		case isBuiltIn && name.Schema == "" && !s.trusts(d.Owner):
+			// Any role could otherwise change what lower or sum returns; see CVE-2018-1058.
+			d.Problem = fmt.Sprintf("it overloads a built-in function, and its owner %q may not read all tables", d.Owner)
 		}
 		f := s.function(d)
+		f.PrecedesBuiltIn = s.precedesBuiltIns(d.Schema)
+		if d.Problem != "" && isBuiltIn && d.Grant == "" {
+			f.Origin.Remedy = "For the built-in function, write pg_catalog." + name.Name + ". Otherwise, compute the value " +
+				"in the statement"
+		}
 		if first, isHidden := schemaOf[f.Signature()]; !isHidden || first == d.Schema {
 			schemaOf[f.Signature()] = d.Schema
 			overloads = append(overloads, f)
 		}
 	}
 	return overloads
+}
+
+// dropped returns a definition in place of one that a statement has used, so that the built-in object of
+// that name does not take over.
+func dropped(kind connectors.DefinitionKind, name string) plan.MirrorDefinition {
+	d := connectors.Definition{Kind: kind, Name: name, ID: name, Problem: "it has been dropped"}
+	return plan.MirrorDefinition{Definition: d}
 }
 
 // trusts reports whether a role may overload the functions of others. Each start resolves the calls in
@@ -230,7 +257,7 @@ func (s scope) trusts(role string) bool {
 // instead of choosing another overload.
 func (s scope) function(d plan.MirrorDefinition) *binder.Function {
 	f := &binder.Function{Source: d.SQL, Catalog: s.inside(d), Origin: originOf(d)}
-	f.CreateFunction, f.Problem = parse[*parser.CreateFunction](s.checked(d))
+	f.CreateFunction, f.Problem = parseChecked[*parser.CreateFunction](s, d)
 	if f.Problem == nil && f.Language == parser.LanguageSQL {
 		return f
 	}
@@ -257,10 +284,8 @@ func (s scope) DatabaseType(name *parser.TypeName) (*parser.UserType, error) {
 }
 
 func (s scope) userType(name *parser.TypeName, budget *int) (*parser.UserType, error) {
-	// The parser does not keep the case of a type's name.
-	found, newer := s.find(name.Schema, strings.EqualFold, name.Name, connectors.EnumDefinition,
-		connectors.DomainDefinition)
-	if found = append(found, newer...); found == nil {
+	found := s.findTypes(name)
+	if found == nil {
 		return nil, nil
 	}
 	t, err := s.inside(found[0]).defineType(found[0], budget)
@@ -268,6 +293,34 @@ func (s scope) userType(name *parser.TypeName, budget *int) (*parser.UserType, e
 		return nil, originOf(found[0]).Explain(err)
 	}
 	return t, nil
+}
+
+// findTypes returns the definitions that the name of a type may denote, the right one first.
+func (s scope) findTypes(name *parser.TypeName) (found []plan.MirrorDefinition) {
+	kinds := []connectors.DefinitionKind{connectors.EnumDefinition, connectors.DomainDefinition, connectors.TypeDefinition}
+	exact, newer := s.find(name.Schema, func(a, b string) bool { return a == b }, name.Written, kinds...)
+	if _, err := name.Type(); err != nil {
+		if exact == nil && newer == nil { // As for columns, the name may be in another case.
+			exact, newer = s.find(name.Schema, strings.EqualFold, name.Name, kinds...)
+		}
+		// The binder itself handles the row type of a table, as in the parameter of a function.
+		isOther := func(d plan.MirrorDefinition) bool { return d.Kind == connectors.TypeDefinition }
+		if found = slices.DeleteFunc(append(exact, newer...), isOther); len(found) == 0 {
+			return nil
+		}
+		return found
+	}
+	if exact == nil && s.mirror.HasDropped(s.edition, plan.TypeClass, name.Written) {
+		exact = append(newer, dropped(connectors.TypeDefinition, name.Written))
+	}
+	for _, d := range exact {
+		isHidden := name.Schema == "" && (pgcatalog.IsTypeKeyword(name.Written) ||
+			(pgcatalog.HasType(name.Written) && !s.precedesBuiltIns(d.Schema)))
+		if !isHidden {
+			found = append(found, d)
+		}
+	}
+	return found
 }
 
 func (s scope) defineType(d plan.MirrorDefinition, budget *int) (*parser.UserType, error) {
@@ -290,6 +343,9 @@ func (s scope) defineType(d plan.MirrorDefinition, budget *int) (*parser.UserTyp
 	if err := checkConstraints(d.SQL, c.Checks); err != nil {
 		return nil, err
 	}
+	if _, err := (&parser.TypeName{Name: strings.ToLower(d.Name)}).Type(); err == nil { // Define refuses a built-in name.
+		c.Name[len(c.Name)-1].Name = d.Schema + "." + d.Name
+	}
 	var defined parser.UserTypes
 	err = defined.Define(d.SQL, c)
 	for _, name := range parser.NodesOf[*parser.TypeName](c) {
@@ -305,6 +361,12 @@ func checkConstraints(source string, checks []parser.Expr) error {
 	for _, check := range checks {
 		if slices.ContainsFunc(parser.UserTypesIn(check), (*parser.UserType).IsDomain) {
 			return problem(sqlstate.Unsupported, "its constraint casts to another domain")
+		}
+		for _, call := range parser.NodesOf[*parser.Call](check) {
+			// The database has qualified all that is not built in, and the lowering would ignore that.
+			if schema := call.Written.Schema; schema != "" && schema != "pg_catalog" && call.Name != parser.ForeignOperator {
+				return problem(sqlstate.Unsupported, "its constraint calls the function %s.%s", schema, call.Written.Name)
+			}
 		}
 		if _, err := lowering.Lower(check); err != nil {
 			return err
@@ -334,8 +396,15 @@ func originOf(d plan.MirrorDefinition) binder.Origin {
 	switch d.Kind {
 	case connectors.FunctionDefinition:
 		remedy = "Rewrite it in the database as one query without that, or compute its value in the statement"
-	case connectors.EnumDefinition, connectors.DomainDefinition:
+	case connectors.EnumDefinition, connectors.DomainDefinition, connectors.TypeDefinition:
 		remedy = "Cast to a built-in type instead"
+	case connectors.OperatorDefinition:
+		remedy = "Call its function instead, or write OPERATOR(pg_catalog." + d.Name + ") for the built-in one"
+	case connectors.CastDefinition:
+		remedy = "Call its function instead"
+	}
+	if d.Owner == "" && d.Kind == connectors.FunctionDefinition { // It is not listed, or has been dropped.
+		remedy = "Compute its value in the statement"
 	}
 	if d.Grant != "" {
 		remedy = "To let the job's clients use it, run this there: " + d.Grant

@@ -95,6 +95,7 @@ func TestDefinitionsOfTheDatabase(t *testing.T) {
 	t.Run("meaning", func(t *testing.T) { testMeaningOfDefinitions(t, server) })
 	t.Run("refusals", func(t *testing.T) { testRefusedDefinitions(t, server) })
 	t.Run("excluded columns", func(t *testing.T) { testExcludedColumnsInQueries(t, server) })
+	t.Run("shadowed names", func(t *testing.T) { testShadowedNames(t, server) })
 	t.Run("renames", func(t *testing.T) { testRenamesAtTheSource(t, server) })
 	t.Run("zones", func(t *testing.T) { testDefaultZones(t, server) })
 	t.Run("settings", func(t *testing.T) { testSettingsOfTheDatabase(t, server) })
@@ -268,9 +269,9 @@ func testRefusedDefinitions(t *testing.T, server *servertest.Postgres) {
 		"select guess('x')": excludesPassword,
 		"select probe('x')": excludesPassword,
 		"table whole":       excludesPassword,
-		"table custom":      "the operator public.= belongs",
+		"table custom":      "it uses the operator public.=(integer, text)",
 		"select late()":     "it overloads the function of another role",
-		"table lowered":     "it calls a function that the mirror does not list",
+		"table lowered":     "function oracle.lower cannot be used: the mirror excludes it",
 		"table mine":        "a view has no session",
 		"table stored":      "CREATE MATERIALIZED VIEW",
 		"table outside":     "it reads oracle.hidden, which is not among the tables",

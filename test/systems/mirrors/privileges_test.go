@@ -83,6 +83,7 @@ func testDefinitionsOfStrangers(t *testing.T, server *servertest.Postgres) {
 		reset role`)
 	list := func() (names, all string) {
 		req := connectors.TablesRequest{Matches: func(n connectors.TableName) bool { return n.Table != "unmatched" }}
+		req.IsBuiltIn = func(function string) bool { return function == "month" }
 		defaults, listed, err := (postgres.Database{URL: db.URL}).Definitions(t.Context(), req, nil)
 		if err != nil {
 			t.Fatal(err)
@@ -97,9 +98,14 @@ func testDefinitionsOfStrangers(t *testing.T, server *servertest.Postgres) {
 		t.Errorf("got the definitions %q, want %q", names, want)
 	}
 	db.Exec(`set role stranger; create table unmatched (id int); create type noise as enum ('a');
-		create function half(bigint) returns int return 666; reset role`)
+		create function third(bigint) returns int return 666; create cast (noise as int) with inout; reset role`)
 	if _, after := list(); after != before {
 		t.Errorf("a stranger has changed %s to %s", before, after)
+	}
+	db.Exec(`set role stranger; create function half(bigint) returns text return 'otter';
+		create function month(text default 'otter') returns int return 1; reset role`)
+	if more, after := list(); more != names+"half month " || strings.Contains(after, "otter") {
+		t.Errorf("want only the names of the stranger's overloads in %s", after)
 	}
 }
 
