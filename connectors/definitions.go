@@ -24,6 +24,9 @@ type Definer interface {
 	// Definitions lists them without side effects, and without running any of their code. It must
 	// not wait for the lock of a table. It may reuse the entries of an earlier listing.
 	Definitions(ctx context.Context, req TablesRequest, earlier []Definition) (Defaults, []Definition, error)
+	// IsCurrent reports whether some listed definitions are unchanged, and some tables have no other columns
+	// than the given ones. It runs for each fresh read, so it must cost far less than a listing.
+	IsCurrent(ctx context.Context, listed []Definition, columns map[TableName][]string) (bool, error)
 }
 
 // Defaults holds the settings and privileges under which a database evaluates its definitions.

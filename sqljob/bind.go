@@ -85,6 +85,7 @@ func (c catalog) bindWithClock(r *relation, key []string, step time.Duration) (*
 	if err := c.checkLabels(q, err); err != nil {
 		return nil, err
 	}
+	c.noteWholeRows(q)
 	var fields []arrow.Field
 	for _, o := range q.bound.Outputs {
 		if slices.ContainsFunc(fields, func(f arrow.Field) bool { return f.Name == o.Name }) {

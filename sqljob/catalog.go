@@ -415,6 +415,7 @@ func (c *compiler) describeQuery(kind plan.RelationKind, q *result, nodes ...str
 	r.SQL, r.Columns, r.Nodes = q.definition, planner.PlanColumns(q.schema), nodes
 	if kind != plan.PlainViewRelation { // the statements that read it decide which columns they need
 		r.Stars = c.starsOf(q)
+		r.NameWarning = q.nameWarning
 	}
 	for _, m := range q.mentions {
 		id := c.describeMention(m, q.revision)

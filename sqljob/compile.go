@@ -409,25 +409,30 @@ func (c *compiler) readsOnlyChanges(q *result) bool {
 
 // starsOf returns plan.Relation.Stars. A * counts only if all columns of the table reach the result.
 func (c *compiler) starsOf(q *result) (stars map[string][]string) {
-	if !q.traits.HasStar {
-		return nil
-	}
+	tables := slices.Clone(q.wholeRows)
 	selected := map[*algebra.Table]map[int]bool{}
 	for _, o := range q.origins {
+		if o.table == nil || !q.traits.HasStar {
+			continue
+		}
 		if selected[o.table] == nil {
 			selected[o.table] = map[int]bool{}
 		}
 		selected[o.table][o.index] = true
+		if len(selected[o.table]) == o.table.Schema.NumFields() {
+			tables = append(tables, o.table)
+		}
 	}
-	for t, columns := range selected {
+	for _, t := range tables {
 		source := c.sources[t]
-		if source == nil || !source.isOpen || !planner.IsRereadWhole(source.input) || len(columns) < t.Schema.NumFields() {
+		if source == nil || !source.isOpen || !planner.IsRereadWhole(source.input) {
 			continue
 		}
 		name := cmp.Or(q.Shares[t.ID], source.name)
 		if stars == nil {
 			stars = map[string][]string{}
 		}
+		stars[name] = nil
 		for _, f := range source.described.Fields() {
 			stars[name] = append(stars[name], f.Name)
 		}

@@ -11,6 +11,8 @@ import (
 	"github.com/sabot-stream/sabot/internal/parser"
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/plan/namespace"
+	"github.com/sabot-stream/sabot/internal/planner"
+	"github.com/sabot-stream/sabot/internal/sql/algebra"
 	"github.com/sabot-stream/sabot/internal/sql/binder"
 	"github.com/sabot-stream/sabot/internal/sql/sourcedb"
 )
@@ -75,7 +77,7 @@ func (r *relation) tablesRead() (refs []*parser.TableRef) {
 // databases returns the definitions as the text that is being bound sees them.
 func (m mentionRecorder) databases() sourcedb.Databases {
 	author := m.author()
-	d := sourcedb.Databases{Mirrors: m.Mirrors, Edition: author.edition(), Read: m.readForDefinition}
+	d := sourcedb.Databases{Mirrors: m.Mirrors, Edition: author.edition(), Read: m.readForDefinition, Uses: &m.q.uses}
 	if author.client.IsFromClient() {
 		d.Maintained = m.maintainedView
 		d.Path = m.names.SearchPath(clientview.PathOf(m.Outline.Job, author.client.Client))
@@ -123,7 +125,8 @@ func (c catalog) withNamesOf(e plan.Edition, entry binder.Entry) binder.Entry {
 	if t, ok := c.listings().MirrorOf(spec.Name).Table(spec.Schema, spec.Table); ok {
 		current := sourcedb.CurrentColumns(t, entry.Table.Schema, connectors.IdentityOf(source.described))
 		entry.Names = t.ColumnsIn(e, current)
-		entry.Excluded = t.ExcludedIn(e, entry.Excluded)
+		entry.FieldNames = current
+		entry.ExcludedNames = t.ExcludedNamesIn(e, entry.Excluded)
 		if c.author().client.IsPlainView() {
 			entry.Names = clientview.OriginalColumns(t, e, current)
 		}
@@ -149,6 +152,60 @@ func (m mentionRecorder) DatabaseType(name *parser.TypeName) (*parser.UserType, 
 // DatabaseOperators implements binder.DatabaseCatalog.
 func (m mentionRecorder) DatabaseOperators() []binder.Operator {
 	return m.databases().DatabaseOperators()
+}
+
+// noteWholeRows records the captured tables whose rows a bound query uses as values.
+func (c *compiler) noteWholeRows(q *query) {
+	for _, t := range q.binder.WholeRows {
+		if c.sources[t] == nil || !planner.IsRereadWhole(c.sources[t].input) {
+			continue
+		}
+		q.wholeRows = append(q.wholeRows, t)
+		q.hasOtherInputs = true
+		if target := c.sources[t].target(); target.Mirror != "" {
+			q.uses.AddOpenTable(target)
+		}
+	}
+}
+
+// target returns the mirrored table of a source, which may be nil, and otherwise the zero value.
+func (s *tableSource) target() plan.Target {
+	if s == nil {
+		return plan.Target{}
+	}
+	spec := s.reference.Mirrored
+	return plan.Target{Mirror: spec.Name, Schema: spec.Schema, Name: spec.Table}
+}
+
+// needsAddedColumns reports whether a query would have other rows if it knew the columns that its open
+// tables have gained since its revision; see plan.Uses. It must then be built again.
+func (c *compiler) needsAddedColumns(q *query) bool {
+	if !slices.ContainsFunc(q.resolved, func(t *algebra.Table) bool { return c.hasGainedColumns(q, t) }) {
+		return false
+	}
+	now, err := c.bind(q.relation, c.Earlier.Revision+1, q.key)
+	if err != nil || now.identity.Rows != q.identity.Rows {
+		return true
+	}
+	for _, column := range q.identity.Columns { // Further columns of * are no reason.
+		if !slices.Contains(now.identity.Columns, column) {
+			return true
+		}
+	}
+	return false
+}
+
+func (c *compiler) hasGainedColumns(q *query, t *algebra.Table) bool {
+	target := c.sources[t].target()
+	if !slices.Contains(q.uses.OpenTables, target) {
+		return false
+	}
+	listed, _ := c.listings().MirrorOf(target.Mirror).Table(target.Schema, target.Name)
+	if len(listed.Excluded) > len(c.sources[t].excluded) {
+		return true
+	}
+	known := sourcedb.CurrentColumns(listed, t.Schema, connectors.IdentityOf(c.sources[t].described))
+	return slices.ContainsFunc(listed.Columns, func(name string) bool { return !slices.Contains(known, name) })
 }
 
 // staleLabels returns the renamed labels in the text of a relation, which may be nil.

@@ -40,6 +40,8 @@ type query struct {
 	mentions []mention
 	resolved []*algebra.Table // all tables that the binder has asked for; nil for a plain view
 
+	uses           plan.Uses
+	wholeRows      []*algebra.Table // as in binder.Binder, but only the captured ones
 	lookups        []lookup
 	hasOtherInputs bool // besides its lookups: a file, a history or a function of the script
 
@@ -57,6 +59,8 @@ type result struct {
 
 	optimized *algebra.Node // nil if its nodes are copied from the stored plan
 	cause     string        // see lower.Stream.Cause
+
+	nameWarning string // as in plan.Relation
 }
 
 // role says how an edit affects a result.
@@ -82,7 +86,7 @@ func (c *compiler) decide(r *relation, as role) (*result, error) {
 		if err != nil && as.continues {
 			return nil, err
 		}
-		if err == nil {
+		if err == nil && (as.continues || !c.needsAddedColumns(q)) {
 			if kept := c.keep(earlier, q, as); kept != nil {
 				return c.record(kept), nil
 			}
@@ -149,6 +153,8 @@ func (c *compiler) record(q *result) *result {
 		c.keepColumns(t)
 	}
 	q.TTL = q.ttl()
+	q.Uses = q.uses
+	q.Uses.Named, q.nameWarning = c.traceNames(q)
 	if q.binder != nil && !q.IsRecomputed {
 		q.Binding = c.bindingOf(q.query)
 	}

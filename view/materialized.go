@@ -58,6 +58,9 @@ type Materialized struct {
 	// StateWarnings describes the state that can grow forever, of the view itself and of the operators
 	// that compute it.
 	StateWarnings []string
+	// NameWarning says that a migration has given a name in the view's query to another table, column or
+	// definition, so that the view may no longer mean what its author did. It is usually empty.
+	NameWarning string
 	// Building says how far the view is built, as in "40% done", and is empty once it is complete.
 	// A view is built after an edit, before the first checkpoint of a run, and while a table that it
 	// reads is copied. Meanwhile it has the last rows from before the edit or the copy. If there
@@ -108,6 +111,7 @@ func (v *View) materializedOf(s *version) (all []*Materialized, err error) {
 		}
 		m := &Materialized{Name: t.published.Name, Query: t.query, Comments: t.comments, view: v, snap: s}
 		m.StateWarnings = t.warnings
+		m.NameWarning = t.relation.NameWarning
 		m.Rows, m.Bytes = sizes[t.holder].Rows, sizes[t.holder].Bytes
 		m.Building = checkpoint.DescribeWait(s.manifest, records[t.Operator])
 		if err := m.chooseRows(records[t.Operator], t); err != nil {

@@ -40,6 +40,51 @@ func (d Database) DefinitionsOnceGranted(ctx context.Context, req connectors.Tab
 	return d.definitions(ctx, definitionLister{matches: req.Matches, isBuiltIn: req.IsBuiltIn, assumesGrants: true}, nil)
 }
 
+// columnsQuery returns the columns of the tables with the schemas in $1 and the names in $2 as JSON.
+const columnsQuery = `
+select to_json(array(select attname from pg_namespace s join pg_class c on relnamespace = s.oid
+	join pg_attribute on attrelid = c.oid where nspname = schema and relname = name and attnum > 0 and not attisdropped))::text
+from unnest($1::text[], $2::text[]) with ordinality u(schema, name, n) order by n`
+
+// IsCurrent implements connectors.Definer.
+func (d Database) IsCurrent(ctx context.Context, listed []connectors.Definition,
+	columns map[connectors.TableName][]string) (bool, error) {
+	db, err := d.source(connectors.MirroredTable{}).database().connect(ctx)
+	if err != nil {
+		return false, err
+	}
+	defer release(db)
+	if isCurrent, err := haveSameVersions(ctx, db, listed); !isCurrent || len(columns) == 0 {
+		return isCurrent, err
+	}
+	var schemas, names []string
+	for name := range columns {
+		schemas, names = append(schemas, name.Schema), append(names, name.Table)
+	}
+	found, err := queryJSON[[]string](ctx, db, columnsQuery, schemas, names)
+	for i, now := range found {
+		if !containsAll(columns[connectors.TableName{Schema: schemas[i], Table: names[i]}], now) {
+			return false, nil
+		}
+	}
+	return err == nil, err
+}
+
+func haveSameVersions(ctx context.Context, db *pgx.Conn, listed []connectors.Definition) (bool, error) {
+	var objects []listedDefinition
+	for _, d := range listed {
+		if d.Problem == "" { // No statement uses the text of any other, such as an overload that was not chosen.
+			objects = append(objects, listedDefinition{d, oidOf(d)})
+		}
+	}
+	if objects == nil {
+		return true, nil
+	}
+	kinds, oids := keysOf(objects)
+	versions, err := queryJSON[string](ctx, db, versionsQuery, kinds, oids)
+	return slices.EqualFunc(objects, versions, func(d listedDefinition, now string) bool { return d.Version == now }), err
+}
+
 func (d Database) definitions(ctx context.Context, l definitionLister, earlier []connectors.Definition) (
 	connectors.Defaults, []connectors.Definition, error) {
 	server := d.source(connectors.MirroredTable{}).database()

@@ -27,6 +27,8 @@ type Discovery struct {
 	HasMissing bool
 	// OnlyEdits means that the discovery finds no input, so a sync waits for it only after an edit.
 	OnlyEdits bool
+	// IsCurrent is a cheap check that may be nil. If it returns true, a sync without an edit needs no listing.
+	IsCurrent func(ctx context.Context) bool
 	// List enumerates the existing splits of each source. It must not modify the committed manifest. For a
 	// mirror, it returns no listing, and connectors.ErrReplan if the tables have changed. For exhaustive,
 	// see connectors.DiscoverRequest.
@@ -39,6 +41,8 @@ const (
 	// missingTimeout is the grace period before an unfinished, missing split counts as lost. An
 	// uncommitted checkpoint may have finished it.
 	missingTimeout = 5 * time.Second
+	// checkTimeout is how long Discovery.IsCurrent may take before a listing replaces it.
+	checkTimeout = 2 * time.Second
 	// Backoff range after a failed discovery.
 	firstRelist = time.Second
 	lastRelist  = 30 * time.Second
@@ -57,8 +61,10 @@ func (d *Driver) discover(ctx context.Context, x Discovery, rounds <-chan uint64
 	}
 	more := map[string]int{}
 	var fatalSince time.Time
-	var asked uint64 // the round that waits for a listing; 0: none
+	var asked uint64  // the round that waits for a listing; 0: none
+	var listed uint64 // the latest round that has got one
 	for {
+		due := d.opt.Clock.Now().Add(wait)
 		round, ok := d.untilListing(ctx, x.Sources, wait, more, rounds)
 		if !ok {
 			return
@@ -67,6 +73,11 @@ func (d *Driver) discover(ctx context.Context, x Discovery, rounds <-chan uint64
 		manifest := d.Manifest()
 		if x.Sources[0] != Requests && checkpoint.SourceOf(manifest, x.Sources[0]) == nil {
 			return
+		}
+		if asked != 0 && failing == 0 && d.opt.Clock.Now().Before(due) && d.skipListing(ctx, x, asked, listed) {
+			asked = 0
+			wait = due.Sub(d.opt.Clock.Now()) // Frequent syncs must not postpone the next listing.
+			continue
 		}
 		listings, err := d.listOnce(ctx, x, manifest, asked != 0)
 		if errors.Is(err, connectors.ErrReplan) {
@@ -93,6 +104,7 @@ func (d *Driver) discover(ctx context.Context, x Discovery, rounds <-chan uint64
 		}
 		wait, failing = x.Every, 0
 		round, asked = asked, 0
+		listed = max(listed, round)
 		if len(listings) == 0 {
 			// fails only if the machine has ended
 			_ = d.Do(ctx, func(m *Machine, now time.Time) { m.Checked(ListRequest{x.Sources[0], round}, now) })
@@ -124,6 +136,27 @@ func (d *Driver) discover(ctx context.Context, x Discovery, rounds <-chan uint64
 			return
 		}
 	}
+}
+
+// skipListing ends a round's wait for a discovery if Discovery.IsCurrent permits, and reports whether it has.
+// listed is the latest round for which the discovery has made a listing.
+func (d *Driver) skipListing(ctx context.Context, x Discovery, round, listed uint64) bool {
+	if x.IsCurrent == nil {
+		return false
+	}
+	var hasEdit bool
+	if d.Do(ctx, func(m *Machine, _ time.Time) { hasEdit = m.rounds.edit > listed }) != nil || hasEdit {
+		return false
+	}
+	// Unlike a listing, the check reports no outage while the source is silent.
+	limited, cancel := context.WithTimeout(ctx, checkTimeout)
+	defer cancel()
+	if !x.IsCurrent(limited) {
+		return false
+	}
+	// fails only if the machine has ended
+	_ = d.Do(ctx, func(m *Machine, now time.Time) { m.Checked(ListRequest{x.Sources[0], round}, now) })
+	return true
 }
 
 // lacksSplit reports whether a listing lacks a split that the job has not read to its end.

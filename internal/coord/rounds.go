@@ -29,6 +29,7 @@ type rounds struct {
 	wanted, begun, reached, done uint64 // the latest round in each state
 
 	requested uint64 // the latest round that a sync waits for
+	edit      uint64 // the latest round that an edit has begun
 	final     uint64 // only a short run uses it
 
 	skipped, doneSkipped Outages // of the rounds begun and done
@@ -115,6 +116,9 @@ func (m *Machine) beginRound(edit bool) { m.beginRoundWithout(edit, nil, nil) }
 func (m *Machine) beginRoundWithout(edit bool, skipped Outages, failing []ListingOutage) {
 	r := &m.rounds
 	r.begun++
+	if edit {
+		r.edit = r.begun
+	}
 	r.skipped, r.isSkipKnown = skipped, true
 	listed := slices.Clone(m.set.Listed)
 	for _, source := range m.set.ListedOnEdit {

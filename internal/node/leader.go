@@ -3,6 +3,7 @@ package node
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -196,17 +197,24 @@ func (l *leader) discoveries(start startup.Start) (all []coord.Discovery) {
 		if d == nil || n.TakesRequests() {
 			continue
 		}
+		var isCurrent func(context.Context) bool
+		if n.IsMirrorCatalog() {
+			isCurrent = startup.CurrencyCheck(p, n.Name)
+		}
 		all = append(all, coord.Discovery{
 			Sources:    sources,
 			Every:      d.Capabilities().DiscoverEvery,
 			SkipLost:   n.Source.SkipLost,
 			HasMissing: slices.ContainsFunc(sources, func(s string) bool { return slices.Contains(start.MissingIn, s) }),
 			// A mirror's readers notice the changes of the tables that its views read.
-			OnlyEdits: n.IsCatalog(),
+			OnlyEdits: n.IsCatalog() && isCurrent == nil,
+			IsCurrent: isCurrent,
 			List: func(ctx context.Context, manifest *pb.Manifest, exhaustive bool) ([]checkpoint.Listing, error) {
 				if n.IsMirrorCatalog() {
 					err := startup.CheckMirror(ctx, env, startup.LaterIntent(l.Flags), p, manifest, n.Name)
-					return nil, l.noteListing(err, exhaustive)
+					// A change that concerns a view cannot wait, or its readers would get wrong rows.
+					isUrgent := errors.Is(err, startup.ErrRelisted) && isCurrent != nil && !isCurrent(ctx)
+					return nil, l.noteListing(err, exhaustive && !isUrgent)
 				}
 				lister := lister // the other discoveries share it
 				lister.Exhaustive = exhaustive

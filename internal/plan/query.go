@@ -5,6 +5,7 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"time"
 )
 
@@ -31,6 +32,7 @@ type Query struct {
 	TTL time.Duration `json:"ttl,omitzero"`
 
 	Binding *Binding `json:"binding,omitzero"` // nil if each start binds its text
+	Uses    Uses     `json:"uses,omitzero"`
 
 	// Root is the node that has the columns of Outputs. It is empty if an edit has replaced some of
 	// the nodes by stored nodes, in which case each start lowers the statement again.
@@ -47,6 +49,32 @@ type Query struct {
 	Follows map[string]int `json:"follows,omitzero"`
 	// Continues identifies the inputs of an INSERT that continues at its position after an edit, in sorted order.
 	Continues []string `json:"continues,omitzero"`
+}
+
+// Uses lists the objects of mirrored databases on which the meaning of a statement depends, although the
+// readers of its tables do not notice their changes.
+type Uses struct {
+	Definitions []string `json:"definitions,omitzero"` // by ID
+	// OpenTables has the tables whose added columns may change its rows. Postgres expands a whole row, and
+	// binds a function whose body is a string, each time that it runs the query.
+	OpenTables []Target `json:"open_tables,omitzero"`
+	// Named is set for a statement of the script. It has the IDs of the objects that its names denoted when
+	// it was added, by descriptions such as "table public.orders".
+	Named map[string]string `json:"named,omitzero"`
+}
+
+// AddDefinition adds an ID, unless u has it or is nil.
+func (u *Uses) AddDefinition(id string) {
+	if u != nil && !slices.Contains(u.Definitions, id) {
+		u.Definitions = append(u.Definitions, id)
+	}
+}
+
+// AddOpenTable adds a table, unless u has it or is nil.
+func (u *Uses) AddOpenTable(t Target) {
+	if u != nil && !slices.Contains(u.OpenTables, t) {
+		u.OpenTables = append(u.OpenTables, t)
+	}
 }
 
 // OnlyLooksUp reports whether all scans of a table lead to the right inputs of lookups.

@@ -47,9 +47,11 @@ type Relation struct {
 	ImplicitClock bool `json:"implicit_clock,omitzero"`
 	// JSONCollations is set for a materialized view, as in connectors.WithJSONCollations.
 	JSONCollations map[string]string `json:"json_collations,omitempty"`
-	// Stars has the captured tables that a view or a sink selects with *. It maps the name of each source to the
-	// columns that the statement knows of it.
+	// Stars has the captured tables that a view or a sink selects with *, or uses as whole rows. It maps the name
+	// of each source to the columns that the statement knows of it.
 	Stars map[string][]string `json:"stars,omitempty"`
+	// NameWarning says that a migration has given a name in a statement of the script to another object.
+	NameWarning string `json:"name_warning,omitempty"`
 }
 
 // ImplicitClockStep is the option clock of a client view that needs one, and has none.

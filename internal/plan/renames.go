@@ -232,15 +232,14 @@ func (t MirrorTable) ColumnsIn(e Edition, current []string) []string {
 	return names
 }
 
-// ExcludedIn returns those of some excluded columns that existed in an edition, with the names that they had.
-// A column that is added later must not make the * of an earlier statement fail.
-func (t MirrorTable) ExcludedIn(e Edition, current []ExcludedColumn) (known []ExcludedColumn) {
+// ExcludedNamesIn is like ColumnsIn for excluded columns. One that has been added since must not make the * of an
+// earlier statement fail.
+func (t MirrorTable) ExcludedNamesIn(e Edition, current []ExcludedColumn) (names []string) {
 	for _, c := range current {
-		if _, c.Name = t.ColumnsFormerly[c.Name].In(e, "", c.Name); c.Name != "" {
-			known = append(known, c)
-		}
+		_, name := t.ColumnsFormerly[c.Name].In(e, "", c.Name)
+		names = append(names, name)
 	}
-	return known
+	return names
 }
 
 // HasLostName reports whether a node of p reads a mirrored table, and a rename has since given the

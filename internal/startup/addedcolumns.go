@@ -104,7 +104,7 @@ func (in Intent) checkNotWidened(stored, next *plan.Plan) error {
 		recorded := recordedSchemas(stored, n.TableName())
 		for _, earlier := range recorded {
 			for _, column := range addedColumns(earlier, now) {
-				if q := newReaderOf(stored, next, input.Table, namesOf(column, now, recorded)); q != nil {
+				if q := newReaderOf(stored, next, n, input.Table, namesOf(column, now, recorded)); q != nil {
 					return base.WithKind(base.Invalid, wideningError{n.TableName(), column})
 				}
 			}
@@ -170,8 +170,11 @@ func namesOf(column string, now *arrow.Schema, earlier []*arrow.Schema) []string
 
 // newReaderOf returns an unchanged statement that reads a column in next but not in stored, or nil.
 // The names are from namesOf.
-func newReaderOf(stored, next *plan.Plan, table string, names []string) *plan.Query {
+func newReaderOf(stored, next *plan.Plan, source *plan.Node, table string, names []string) *plan.Query {
 	for _, q := range next.Queries {
+		if followsColumns(stored, q, source) {
+			continue
+		}
 		hasRead := func(was *plan.Query) bool {
 			reads := func(name string) bool { return readsColumn(was, table, name) }
 			return was.Name == q.Name && slices.ContainsFunc(names, reads)
@@ -192,4 +195,15 @@ func textOf(p *plan.Plan, result string) string {
 		}
 	}
 	return ""
+}
+
+// followsColumns reports whether a statement reads the added columns of a table only because it would in the
+// database, as for a whole row. Its * must not have gained any.
+func followsColumns(stored *plan.Plan, q *plan.Query, source *plan.Node) bool {
+	m := source.Mirror
+	if m == nil || !slices.Contains(q.Uses.OpenTables, plan.Target{Mirror: m.Name, Schema: m.Schema, Name: m.Table}) {
+		return false
+	}
+	hasSameWidth := func(was *plan.Query) bool { return was.Name == q.Name && len(was.Outputs) == len(q.Outputs) }
+	return slices.ContainsFunc(stored.Queries, hasSameWidth)
 }

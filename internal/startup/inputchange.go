@@ -124,6 +124,15 @@ func (a *analysis) recordOmittedColumns() {
 	}
 }
 
+// warnOfSwappedNames shows the plan.Relation.NameWarning of each statement.
+func (a *analysis) warnOfSwappedNames() {
+	for _, r := range a.Plan.Relations {
+		if r.NameWarning != "" {
+			a.notice("Warning: %q has changed its meaning: %s.", r.Name, r.NameWarning)
+		}
+	}
+}
+
 // splitsChanged reports whether a source with fixed splits differs from the manifest.
 func (a *analysis) splitsChanged(manifest *pb.Manifest) bool {
 	for _, src := range a.input.entries(a.intent) {

@@ -358,6 +358,39 @@ func CheckMirror(ctx context.Context, env *Env, intent Intent, p *plan.Plan, man
 	return err
 }
 
+// CurrencyCheck returns a function that reports whether the plan.Uses of p in a mirror are certainly
+// unchanged. It is far cheaper than CheckMirror. The result is nil if no statement has any.
+func CurrencyCheck(p *plan.Plan, name string) func(context.Context) bool {
+	definer, ok := p.Node(name).Impl.(*mirror.Mirror).From.(connectors.Definer)
+	m := p.MirrorOf(name)
+	isUsed := map[string]bool{}
+	columns := map[connectors.TableName][]string{}
+	for _, q := range p.Queries {
+		for _, id := range q.Uses.Definitions {
+			isUsed[id] = true
+		}
+		for _, target := range q.Uses.OpenTables {
+			t, isListed := m.Table(target.Schema, target.Name)
+			if !isListed || target.Mirror != name {
+				continue
+			}
+			known := slices.Clone(t.Columns)
+			for _, c := range t.Excluded {
+				known = append(known, c.Name)
+			}
+			columns[connectors.TableName{Schema: t.Schema, Table: t.Table}] = known
+		}
+	}
+	used := slices.DeleteFunc(listedDefinitions(m), func(d connectors.Definition) bool { return !isUsed[d.ID] })
+	if !ok || len(used)+len(columns) == 0 {
+		return nil
+	}
+	return func(ctx context.Context) bool {
+		isCurrent, err := definer.IsCurrent(ctx, used, columns)
+		return isCurrent && err == nil // CheckMirror reports a lasting error.
+	}
+}
+
 func copiedTables(all []plan.MirrorTable) []plan.MirrorTable {
 	return slices.DeleteFunc(slices.Clone(all), func(t plan.MirrorTable) bool { return t.IsOnDemand() || !t.Active() })
 }

@@ -85,6 +85,7 @@ func (a *analysis) continueInput() error {
 		a.then(RecheckSinks)
 	}
 	a.recordOmittedColumns()
+	a.warnOfSwappedNames()
 	setComponents(a.Manifest, a.Plan)
 	orderSplits(a.Manifest, a.Plan)
 	a.resnapshot()

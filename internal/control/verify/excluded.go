@@ -12,6 +12,18 @@ import (
 	"github.com/sabot-stream/sabot/internal/plan"
 )
 
+// excludedIn returns the excluded columns of a table that existed in an edition, with the names that they had.
+func excludedIn(t plan.MirrorTable, e plan.Edition) (known []plan.ExcludedColumn) {
+	for i, name := range t.ExcludedNamesIn(e, t.Excluded) {
+		if name != "" {
+			c := t.Excluded[i]
+			c.Name = name
+			known = append(known, c)
+		}
+	}
+	return known
+}
+
 // withExcluded adds a null for each excluded column to an item of FROM, whose columns have the names that are
 // not empty. A query may name such a column, and the job has checked that its result does not depend on it.
 func withExcluded(table string, names []string, excluded []plan.ExcludedColumn) string {

@@ -83,6 +83,9 @@ func newViewQuery(p, outline *plan.Plan, name string) (_ *viewQuery, err error) 
 	if err == nil && len(q.tables) == 0 {
 		err = incomparable("it reads no table")
 	}
+	if err == nil {
+		err = q.checkWholeRows()
+	}
 	return q, err
 }
 
@@ -341,7 +344,7 @@ func (r *relation) sql(db rowhash.Querier, reader *relation) string {
 		names = clientview.OriginalColumns(r.listed, reader.edition, r.listed.Columns)
 	}
 	if r.query == nil {
-		return withExcluded(db.TableSQL(r.index, names), names, r.listed.ExcludedIn(reader.edition, r.listed.Excluded))
+		return withExcluded(db.TableSQL(r.index, names), names, excludedIn(r.listed, reader.edition))
 	}
 	if slices.Equal(names, r.listed.Columns) {
 		return r.alias()

@@ -49,9 +49,14 @@ type Entry struct {
 	HasChildren bool
 	// Names replaces the name of each column of Table, unless it is nil. An empty name hides its column.
 	Names []string
+	// FieldNames names each column of Table in a whole row, unless it is nil. As in Postgres, a row has the
+	// current columns, whichever the query knows.
+	FieldNames []string
 	// Excluded has the columns that a mirror withholds from Table. A query may name them, but fails if its
 	// result depends on one.
 	Excluded []plan.ExcludedColumn
+	// ExcludedNames is like Names for the columns in Excluded.
+	ExcludedNames []string
 	// Choose returns those of the relation's columns that the query may see, in the order of *. Names
 	// that the relation lacks are ignored. It may be nil.
 	Choose func(columns []string) []string
@@ -140,6 +145,8 @@ type Binder struct {
 	HasStar    bool // a select list has * or table.*
 	// UsesDatabase is set if the statement names a type or a function of another database, which may change it.
 	UsesDatabase bool
+	// WholeRows lists the tables whose rows the statement uses as values, as in to_jsonb(t).
+	WholeRows []*algebra.Table
 	// Recursions must be computed in this order before a plan of the statement is built.
 	Recursions []Recursion
 

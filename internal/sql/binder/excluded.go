@@ -19,17 +19,29 @@ import (
 func (b *Binder) scanEntry(e Entry, name string, alias parser.Alias) source {
 	s := b.scan(e.Table, name, parser.Alias{})
 	t := s.names.tables[0]
+	for i, name := range e.FieldNames {
+		t.fields = append(t.fields, Output{Name: name, Column: t.columns[i].Column})
+	}
 	for i, name := range e.Names {
 		t.columns[i].Name = name
 	}
-	t.columns = plan.WithExcluded(t.columns, e.Excluded, func(c plan.ExcludedColumn) Output {
+	withheld := map[string]Output{}
+	for i, c := range e.Excluded {
 		column := b.New(c.Name, c.Field().Type)
 		s.node.Exprs = append(s.node.Exprs, plan.Col(c.Name).As(column))
 		b.excluded[column] = fmt.Sprintf("permission denied: the result depends on the column %q of table %s, which "+
 			"the mirror excludes. Select only the columns that you need, or remove '%s' from the mirror's option exclude",
 			c.Name, e.Table.Name, c.Pattern)
-		return Output{Name: c.Name, Column: column}
-	})
+		o := Output{Name: c.Name, Column: column}
+		if t.fields != nil { // Its position does not matter, because no statement can use such a row.
+			t.fields = append(t.fields, o)
+		}
+		if e.ExcludedNames != nil {
+			o.Name = e.ExcludedNames[i]
+		}
+		withheld[c.Name] = o
+	}
+	t.columns = plan.WithExcluded(t.columns, e.Excluded, func(c plan.ExcludedColumn) Output { return withheld[c.Name] })
 	if e.Names != nil {
 		t.columns = slices.DeleteFunc(t.columns, func(o Output) bool { return o.Name == "" })
 	}

@@ -167,7 +167,7 @@ func (b *Binder) copyOf(r Relation) Relation {
 
 // scan reads a table.
 func (b *Binder) scan(t *algebra.Table, name string, alias parser.Alias) source {
-	n, names := b.Scan(t), table{name: name}
+	n, names := b.Scan(t), table{name: name, scanned: t}
 	b.noteCollation(t.Collation)
 	for _, e := range n.Exprs {
 		b.eventTimes[e.Name] = t.EventTime != "" && e.Column == t.EventTime

@@ -20,6 +20,7 @@ func (b *Binder) finish(tree parser.Expr, e plan.Expr) plan.Expr {
 		e = e.Args[0].Slice(0, e.Args[2]) // the lowering has put 1 for the omitted bound
 	}
 	e = b.withSystemArrays(tree, b.withObjectNames(tree, b.withLabelsAsText(e)))
+	e = b.withCurrentLabels(tree, e)
 	e.Args = b.relativeTimes(tree, e)
 	isList := func(x plan.Expr) bool { return b.typeOrNull(x).ID() == arrow.LIST }
 	isSum := e.Op == plan.OpAdd || e.Op == plan.OpSub

@@ -33,6 +33,9 @@ type table struct {
 	key     []string // the columns of its primary key; nil: none
 	present string   // a column that is null where an outer join has padded the row; empty: none
 	scalar  bool     // it is a function with one column, which the name of the table also denotes
+
+	scanned *algebra.Table // nil unless it is a table of the catalog
+	fields  []Output       // of its whole row; nil: columns
 }
 
 // Find returns the indices of the items that an identifier names. An unquoted one means its lower-case
@@ -116,6 +119,9 @@ func (b *Binder) resolve(s *scope, n *parser.Name) (plan.Expr, string) {
 			if t.scalar {
 				return wholeRow(t), t.name
 			}
+			if t.scanned != nil {
+				b.WholeRows = append(b.WholeRows, t.scanned)
+			}
 			return b.noteRow(wholeRow(t)), t.name
 		}
 	}
@@ -194,8 +200,12 @@ func wholeRow(t *table) plan.Expr {
 	if t.scalar {
 		return plan.Col(t.columns[0].Column)
 	}
+	fields := t.fields
+	if fields == nil {
+		fields = t.columns
+	}
 	var pairs []any
-	for _, c := range t.columns {
+	for _, c := range fields {
 		pairs = append(pairs, c.Name, plan.Col(c.Column))
 	}
 	if t.present != "" {

@@ -124,6 +124,9 @@ func (x *execution) warnOfView(ctx context.Context, job string, v *view.Material
 		}
 	}
 	x.warnOfClock(job, v)
+	if v.NameWarning != "" {
+		x.warn(fmt.Sprintf("view %s.%s has changed its meaning: %s", job, v.Name, x.visibleCause(job, v.NameWarning)))
+	}
 	x.warnOfEarlierRows(job, v)
 	x.checkForStall(ctx, job, v.Name)
 }

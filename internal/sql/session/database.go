@@ -227,7 +227,8 @@ func (v insideView) Relation(name []parser.Ident) (binder.Entry, error) {
 	t, _ := (&plan.Plan{Mirrors: v.own.Mirrors}).MirrorOf(target.Mirror).Table(target.Schema, target.Name)
 	current := sourcedb.CurrentColumns(t, entry.Table.Schema, connectors.Identity{})
 	entry.Names = clientview.OriginalColumns(t, v.own.Edition, current)
-	entry.Excluded = t.ExcludedIn(v.own.Edition, entry.Excluded)
+	entry.FieldNames = current
+	entry.ExcludedNames = t.ExcludedNamesIn(v.own.Edition, entry.Excluded)
 	return entry, nil
 }
 

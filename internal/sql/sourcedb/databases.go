@@ -24,11 +24,13 @@ type Databases struct {
 	Edition    plan.Edition
 	Read       ReadFunc
 	Maintained MaintainedFunc // may be nil
+	Uses       *plan.Uses     // receives what the statement uses; may be nil
 }
 
 func (d Databases) scopeIn(m plan.Mirror) scope {
 	s := scope{mirror: m, read: d.Read, maintained: d.Maintained, path: d.Path, edition: d.Edition}
 	s.isOfClient = d.Path != nil
+	s.uses = d.Uses
 	if s.path == nil {
 		s.path = m.SearchPath
 	}

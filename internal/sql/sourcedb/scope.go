@@ -24,6 +24,7 @@ type scope struct {
 	mirror     plan.Mirror
 	read       ReadFunc
 	maintained MaintainedFunc
+	uses       *plan.Uses // may be nil
 	path       []string
 	edition    plan.Edition
 	owners     []string              // all of them must be allowed to read a relation
@@ -35,6 +36,7 @@ type scope struct {
 
 // inside returns the scope of a definition's text.
 func (s scope) inside(d plan.MirrorDefinition) scope {
+	s.uses.AddDefinition(d.ID)
 	s.edition = plan.CurrentNames
 	s.depth++
 	s.within, s.isOfClient = d.Definition, false
@@ -79,6 +81,9 @@ func (s scope) Relation(name []parser.Ident) (binder.Entry, error) {
 			}
 		}
 		if t, ok := s.mirror.Table(schema, own); ok {
+			if !s.within.IsBound {
+				s.uses.AddOpenTable(s.mirror.TargetOf(t))
+			}
 			entry, err := s.read(s.mirror.TargetOf(t))
 			entry.HasChildren = t.HasChildren
 			return entry, err
@@ -98,6 +103,7 @@ func (s scope) Relation(name []parser.Ident) (binder.Entry, error) {
 // entryOf returns a view. A materialized one stands for its query too, because the log does not have its rows.
 func (s scope) entryOf(d plan.MirrorDefinition) (binder.Entry, error) {
 	if d.Kind == connectors.MaterializedDefinition && s.maintained != nil && s.mayReadInputs(d, map[string]bool{}) {
+		s.uses.AddDefinition(d.ID)
 		if entry, err := s.maintained(d); entry.Table != nil || err != nil {
 			return entry, err
 		}

@@ -96,6 +96,8 @@ func TestDefinitionsOfTheDatabase(t *testing.T) {
 	t.Run("refusals", func(t *testing.T) { testRefusedDefinitions(t, server) })
 	t.Run("excluded columns", func(t *testing.T) { testExcludedColumnsInQueries(t, server) })
 	t.Run("shadowed names", func(t *testing.T) { testShadowedNames(t, server) })
+	t.Run("changed definitions", func(t *testing.T) { testFreshReadsOfChangedDefinitions(t, server) })
+	t.Run("swapped names", func(t *testing.T) { testSwappedNamesInAScript(t, server) })
 	t.Run("renames", func(t *testing.T) { testRenamesAtTheSource(t, server) })
 	t.Run("zones", func(t *testing.T) { testDefaultZones(t, server) })
 	t.Run("settings", func(t *testing.T) { testSettingsOfTheDatabase(t, server) })
@@ -190,6 +192,80 @@ func testMeaningOfDefinitions(t *testing.T, server *servertest.Postgres) {
 	r.await(func() string { return mismatch(r.ask("table added"), "7") }, r.job)
 	r.expect("select count(*) from pg_views where viewname = 'waiting'", "1")
 	migration.Exec("commit")
+}
+
+// Nothing but the fresh read makes the job list the database, and each read must be right at once.
+func testFreshReadsOfChangedDefinitions(t *testing.T, server *servertest.Postgres) {
+	r := newTwins(t, server, `alter table orders drop at;
+		create type stage as enum ('new', 'paid');
+		create table steps (id int primary key, stage stage); insert into steps values (1, 'new'), (2, 'paid');
+		create function gross(n int) returns int language sql as 'select n * 2';
+		create table kinds (n int); alter table kinds replica identity full; insert into kinds values (1), (1);
+		create function variety() returns bigint language sql as 'select count(*) from (select distinct * from kinds) k';
+		create view documents as select md5(to_jsonb(o)::text) from orders o`)
+	r.start()
+	r.create("select sum(gross(cents)) from orders", "table documents", "select md5(o::text) from orders o",
+		"select id, array_position(enum_range(null::stage), stage) from steps", "select variety()")
+	r.send("create materialized view meters.stages as select id, stage from steps")
+	r.from.Exec("create view oracle.stages as select id, stage from steps; set search_path = public, oracle")
+	r.send("set search_path = meters; create materialized view meters.v5 as select id, stage = enum_last(stage) as ends from stages")
+	r.from.Exec("create view oracle.v5 as select id, stage = enum_last(stage) as ends from stages")
+	r.views = append(r.views, "v5")
+	r.awaitEqual()
+	for _, migration := range []string{
+		"update orders set cents = cents * 100; create or replace function gross(n int) returns int return n / 50",
+		"alter table orders add note text default 'gift'",
+		"alter type stage add value 'packed' before 'paid'",
+		"alter type stage add value 'done'",
+		"insert into steps values (3, 'packed'), (4, 'done'); alter table kinds add id serial",
+		"alter table orders rename who to buyer; alter table orders add paid bool",
+	} {
+		r.from.Exec(migration)
+		for _, name := range r.views {
+			if d := mismatch(r.ask("set max_staleness = 0; table meters."+name), r.oracle("table oracle."+name)); d != "" {
+				t.Errorf("%s after %s: %s", name, migration, d)
+			}
+		}
+	}
+}
+
+func testSwappedNamesInAScript(t *testing.T, server *servertest.Postgres) {
+	r := newTwins(t, server, `create table a (n int primary key); create table b (like a including all);
+		create view large as select 1 as n; create view small as select 2 as n;
+		create function f() returns int return 1; create function g() returns int return 2;
+		create view costs as select cents from orders`)
+	r.runWith("of_column as select sum(cents) from orders", "of_table as table a", "of_view as table large",
+		"of_function as select f()", "unaffected as select sum(cents) from costs", "replaced as select g()")
+	r.from.Exec(`alter table orders rename who to x; alter table orders rename cents to who; alter table orders rename x to cents;
+		alter table a rename to x; alter table b rename to a; alter table x rename to b;
+		alter view large rename to x; alter view small rename to large; alter view x rename to small;
+		alter function f rename to old_f; create function f() returns int return 3;
+		drop function g; create function g() returns int return 4`)
+	expectWarnings := func(want map[string]string) {
+		t.Helper()
+		for _, relation := range mirrorsOf(t, r.Manifest()).Relations {
+			got, _, _ := strings.Cut(relation.NameWarning, ", but")
+			if got != want[relation.Name] {
+				t.Errorf("%s has the warning %q, want %q", relation.Name, got, want[relation.Name])
+			}
+		}
+	}
+	want := map[string]string{
+		"of_column":   "its column public.orders.cents is now the column public.orders.who",
+		"of_table":    "its table public.a is now the table public.b",
+		"of_view":     "its view public.large is now the view public.small",
+		"of_function": "its function public.f() is now the function public.old_f()",
+	}
+	r.run()
+	expectWarnings(want)
+	r.expect("select * from meters.of_column, meters.of_view, meters.of_function, meters.unaffected", "4,2,3,1250")
+
+	r.more = strings.Replace(r.more, "select f()", "select old_f() as f", 1)
+	r.Opt.Rebuild = []string{"of_view"}
+	r.run()
+	delete(want, "of_function")
+	delete(want, "of_view")
+	expectWarnings(want)
 }
 
 func testDefaultZones(t *testing.T, server *servertest.Postgres) {

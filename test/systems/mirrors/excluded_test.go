@@ -63,9 +63,12 @@ func testExcludedColumnsInQueries(t *testing.T, server *servertest.Postgres) {
 
 	// A secret that a migration adds is not among the columns of an earlier *, not even after a new copy.
 	r.create(append(independent, "table bills")...)
+	r.send("create materialized view meters.documents as select to_jsonb(b) from bills b")
 	r.awaitEqual()
 	r.from.Exec("alter table bills add password text default 'swordfish'")
 	r.create("select max(cents) from bills")
+	// A whole row does gain it.
+	r.expectError("refresh materialized view meters.documents", excludesPassword)
 	r.from.Exec("alter table bills rename cents to amount; update bills set amount = 1")
 	r.awaitEqual()
 	r.expectError("table bills", excludesPassword)

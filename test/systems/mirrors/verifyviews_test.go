@@ -65,7 +65,8 @@ func TestVerifyViews(t *testing.T) {
 	r.verifies("", 0, "view totals: equal, 3 rows", "9 views: 8 equal, 1 skipped", "it reads no table")
 	r.exec("alter table people rename mood to temper", `alter type mood rename to "Temper"`)
 	r.expect("set max_staleness = 0; select count(*) from meters.moods, meters.whole", "2")
-	r.verifies("moods whole", 0, "2 equal")
+	r.verifies("", 0, "view moods: equal", "it uses whole rows of public.people, whose columns have changed")
+	r.send("create or replace materialized view meters.whole as select p.*, to_jsonb(p), count(*) over () from people p")
 
 	r.send(`create view meters.buyers as select who from orders; create view meters.once as select distinct * from buyers;
 		create materialized view meters.heads as select count(*) from once`)
