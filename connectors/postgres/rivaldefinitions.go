@@ -18,7 +18,8 @@ import (
 //   - the functions and types of extensions and untrusted roles, if a statement could mistake their names
 //   - the relations that hide another on a search path
 //
-// The extension citext is the exception, because Sabot has all of it.
+// The extension citext is the exception, because Sabot has all of it. Only the schemas in which a name without a
+// schema may be looked up count, so that a role cannot restart the job from a schema of its own.
 
 // maxRivals limits the rivals of each owner. The oldest come first.
 const maxRivals = 1000
@@ -33,7 +34,7 @@ with recursive members as materialized (
 	where extname <> 'citext' and typtype <> 'd'
 )`
 
-// namesakesQuery returns the functions and types outside of pg_catalog as JSON. No statement has a value of
+// namesakesQuery returns the functions and types of the schemas in $4 as JSON. No statement has a value of
 // an extension's type, so it omits the functions that need one.
 const namesakesQuery = withExtensions + `
 select json_build_object('kind', kind, 'oid', oid::bigint, 'schema', nspname, 'name', name, 'problem', problem)::text
@@ -51,7 +52,7 @@ from (select kind, o.oid, nspname, name, row_number() over (partition by owner, 
 			where oid >= ` + firstUserOID + ` and typcategory <> 'A' and oid <> all ($3::bigint[]::oid[])
 		) o(kind, class, oid, schema, name, owner, name_kind)
 		join pg_namespace n on n.oid = schema left join members on classid = class and objid = o.oid
-	where nspname !~ '^pg_' and nspname <> 'information_schema' and extname is distinct from 'citext') found
+	where nspname = any ($4::text[]) and nspname !~ '^pg_' and extname is distinct from 'citext') found
 where place <= $1 or kind = 'type' order by oid`
 
 // parametersQuery returns a JSON string for each function in $1. It has no defaults, which may be secret.
@@ -63,7 +64,7 @@ select to_json(array_to_string(array(
 from unnest($1::bigint[]::oid[]) with ordinality u(id, n) order by n`
 
 // operatorsQuery returns the operators and casts as JSON, if a statement can have values of their types.
-// $2 has the mirrored relations, and $3 the listed types. The server ignores the casts of domains.
+// $2 has the mirrored relations, $3 the listed types, and $4 the schemas. The server ignores the casts of domains.
 const operatorsQuery = withExtensions + `, objects(kind, class, oid, schema, name, owner, operands) as (
 	select 'operator', tableoid, oid, oprnamespace, oprname, oprowner, array_remove(array[oprleft, oprright], 0::oid)
 	from pg_operator where oid >= ` + firstUserOID + `
@@ -98,7 +99,7 @@ from (select o.*, nspname, x.*, castcontext, castmethod, castfunc,
 		lateral (select array_agg(known.name order by i), bool_or(is_domain), bool_or(is_string)
 			from unnest(operands) with ordinality u(t, i) join known on type = t) x(names, has_domain, has_string)
 	where cardinality(names) = cardinality(operands) and extname is distinct from 'citext'
-		and (kind = 'cast' and not has_domain or nspname !~ '^pg_(toast_)?temp')) found
+		and (kind = 'cast' and not has_domain or nspname = 'pg_catalog' or nspname = any ($4::text[]))) found
 where place <= $1 order by oid`
 
 // firstUserObject is the value of firstUserOID.
@@ -118,7 +119,11 @@ func (l *definitionLister) listRivals(ctx context.Context, listed []connectors.D
 			userTypes = append(userTypes, oidOf(d))
 		}
 	}
-	all, err := l.listNamesakes(ctx, functions, userTypes, overloaded)
+	schemas, err := l.searchedSchemas(ctx, listed)
+	if err != nil {
+		return nil, err
+	}
+	all, err := l.listNamesakes(ctx, schemas, functions, userTypes, overloaded)
 	if err != nil {
 		return nil, err
 	}
@@ -126,7 +131,7 @@ func (l *definitionLister) listRivals(ctx context.Context, listed []connectors.D
 		connectors.Definition
 		OID, Function int64
 	}
-	operators, err := queryJSON[operator](ctx, l.db, operatorsQuery, maxRivals, l.mirrored, userTypes)
+	operators, err := queryJSON[operator](ctx, l.db, operatorsQuery, maxRivals, l.mirrored, userTypes, schemas)
 	for _, o := range operators {
 		o.ID = l.idOf(o.Kind, o.OID)
 		o.Problem = fmt.Sprintf("Sabot has only the built-in %ss", o.Kind)
@@ -138,11 +143,24 @@ func (l *definitionLister) listRivals(ctx context.Context, listed []connectors.D
 	return all, err
 }
 
+// searchedSchemas returns those that are on a search path, or that a client may put on its own.
+func (l *definitionLister) searchedSchemas(ctx context.Context, listed []connectors.Definition) ([]string, error) {
+	var all []string
+	err := l.db.QueryRow(ctx, `select array(select distinct nspname::text from pg_class c
+		join pg_namespace n on n.oid = relnamespace where c.oid = any ($1::bigint[]::oid[]))`, l.mirrored).Scan(&all)
+	all = append(append(all, "public"), pathOf(l.db).schemas...)
+	for _, d := range listed {
+		all = append(append(all, d.Schema), d.Path...)
+	}
+	slices.Sort(all)
+	return slices.Compact(all), err
+}
+
 // listNamesakes returns the unlisted functions and types that have the name of a built-in one, or of a
 // listed function. Any others are omitted, so that they cannot restart the job.
-func (l *definitionLister) listNamesakes(ctx context.Context, functions, userTypes []int64,
+func (l *definitionLister) listNamesakes(ctx context.Context, schemas []string, functions, userTypes []int64,
 	overloaded map[string]bool) (all []connectors.Definition, _ error) {
-	found, err := queryJSON[listedDefinition](ctx, l.db, namesakesQuery, maxRivals, functions, userTypes)
+	found, err := queryJSON[listedDefinition](ctx, l.db, namesakesQuery, maxRivals, functions, userTypes, schemas)
 	if err != nil {
 		return nil, err
 	}

@@ -198,6 +198,10 @@ func (s scope) DatabaseFunctions(name parser.FunctionName) (overloads []*binder.
 	found, newer := s.find(name.Schema, func(a, b string) bool { return a == b }, name.Name, connectors.FunctionDefinition)
 	isDropped := s.mirror.HasDropped(s.edition, plan.FunctionClass, name.Name)
 	if found == nil && newer == nil && !isDropped {
+		// In a bound definition, checkCalls has found that the call means a function of citext.
+		if s.isOwnSchema(name.Schema) && !s.within.IsBound && binder.IsBuiltIn(strings.ToLower(name.Name)) {
+			return []*binder.Function{s.function(unlisted(connectors.FunctionDefinition, name.Schema, name.Name))}
+		}
 		return nil
 	}
 	if s.within.IsBound {
@@ -251,6 +255,19 @@ func (s scope) DatabaseFunctions(name parser.FunctionName) (overloads []*binder.
 func dropped(kind connectors.DefinitionKind, name string) plan.MirrorDefinition {
 	d := connectors.Definition{Kind: kind, Name: name, ID: name, Problem: "it has been dropped"}
 	return plan.MirrorDefinition{Definition: d}
+}
+
+// unlisted is like dropped for a name whose schema rules out the built-in object.
+func unlisted(kind connectors.DefinitionKind, schema, name string) plan.MirrorDefinition {
+	d := dropped(kind, name)
+	d.Schema, d.Problem = schema, "it does not exist, or the job does not trust its owner"
+	return d
+}
+
+// isOwnSchema reports whether a name is qualified with a schema in which the database may define objects.
+func (s scope) isOwnSchema(schema string) bool {
+	hasDefinitions := s.mirror.SearchPath != nil
+	return hasDefinitions && schema != "" && schema != "pg_catalog" && schema != "information_schema"
 }
 
 // trusts reports whether a role may overload the functions of others. Each start resolves the calls in
@@ -318,6 +335,9 @@ func (s scope) findTypes(name *parser.TypeName) (found []plan.MirrorDefinition) 
 	}
 	if exact == nil && s.mirror.HasDropped(s.edition, plan.TypeClass, name.Written) {
 		exact = append(newer, dropped(connectors.TypeDefinition, name.Written))
+	}
+	if exact == nil && s.isOwnSchema(name.Schema) && name.Written != "citext" {
+		exact = append(newer, unlisted(connectors.TypeDefinition, name.Schema, name.Written))
 	}
 	for _, d := range exact {
 		isHidden := name.Schema == "" && (pgcatalog.IsTypeKeyword(name.Written) ||

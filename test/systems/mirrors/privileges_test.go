@@ -98,7 +98,9 @@ func testDefinitionsOfStrangers(t *testing.T, server *servertest.Postgres) {
 		t.Errorf("got the definitions %q, want %q", names, want)
 	}
 	db.Exec(`set role stranger; create table unmatched (id int); create type noise as enum ('a');
-		create function third(bigint) returns int return 666; create cast (noise as int) with inout; reset role`)
+		create function third(bigint) returns int return 666; create cast (noise as int) with inout; reset role;
+		create schema own authorization stranger; set role stranger; create function own.month(date) returns int return 1;
+		create operator own.- (rightarg = date, function = own.month); reset role`)
 	if _, after := list(); after != before {
 		t.Errorf("a stranger has changed %s to %s", before, after)
 	}

@@ -17,6 +17,9 @@ func testShadowedNames(t *testing.T, server *servertest.Postgres) {
 		create role seller; grant create on schema public to seller; set role seller;
 		create function month(date) returns int return 202603;
 		reset role;
+		create schema own authorization seller; set role seller;
+		create function own.lower(text) returns text return 'own'; create domain own.text as varchar(1);
+		reset role;
 		create extension intarray;
 		create type stage as enum ('new'); create type "Stage" as enum ('other');
 		create function title(stage) returns text return 'Open'; create cast (stage as text) with function title;
@@ -43,6 +46,8 @@ func testShadowedNames(t *testing.T, server *servertest.Postgres) {
 	r.start()
 	for query, phrase := range map[string]string{
 		"select month(at::date) from orders":                                   "its owner seller owns no mirrored table",
+		"select own.lower(name) from users":                                    "function own.lower cannot be used",
+		"select name::own.text from users":                                     "type own.text cannot be used",
 		"select 'new'::stage::text from users":                                 "cast (public.stage AS text) cannot be used",
 		"select id || name from users":                                         "operator public.||(integer, text) cannot be used",
 		"select array[id] && array[1] from users":                              "operator public.&&(integer[], integer[]) cannot be used",

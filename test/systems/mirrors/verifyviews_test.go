@@ -48,11 +48,13 @@ func TestVerifyViews(t *testing.T) {
 	r := newViewRig(t, "create view large as select * from orders where cents > 4;")
 	r.more += "create table declared with (" + r.source() + ", table = 'orders');"
 	r.exec("create view glad as select id from people where mood = 'glad'",
-		"create view staged as select id, upper(ssn) as ssn, mood from people")
+		"create view staged as select id, upper(ssn) as ssn, mood from people",
+		"create table notes as select 1 as id, 'a' as line; alter table notes add primary key (id)")
 	job := r.start()
 	for _, definition := range []string{
 		"chain as with totals as (table totals), unused as (table people) select max(sum) from totals, large",
 		"whole as select p.*, to_jsonb(p), count(*) over () from (select id, mood from staged) p",
+		"documents as select to_jsonb(n) from notes n",
 		"days as select at, at::date as day, avg(cents), sum(cents / 7::float8) from declared group by 1",
 		"bag as select cents / 5 as n from orders",
 		"top as select cents from orders order by 1 desc limit 1",
@@ -62,11 +64,12 @@ func TestVerifyViews(t *testing.T) {
 	} {
 		r.send("set timezone = 'Asia/Tokyo'; create materialized view meters." + definition)
 	}
-	r.verifies("", 0, "view totals: equal, 3 rows", "9 views: 8 equal, 1 skipped", "it reads no table")
-	r.exec("alter table people rename mood to temper", `alter type mood rename to "Temper"`)
-	r.expect("set max_staleness = 0; select count(*) from meters.moods, meters.whole", "2")
-	r.verifies("", 0, "view moods: equal", "it uses whole rows of public.people, whose columns have changed")
-	r.send("create or replace materialized view meters.whole as select p.*, to_jsonb(p), count(*) over () from people p")
+	r.verifies("", 0, "view totals: equal, 3 rows", "10 views: 9 equal, 1 skipped", "it reads no table")
+	r.exec("alter table people rename mood to temper", `alter type mood rename to "Temper"`,
+		"alter table notes rename line to body")
+	r.expect("set max_staleness = 0; select count(*) from meters.moods, meters.whole, meters.documents", "2")
+	r.verifies("", 0, "view moods: equal", "view whole: equal", "it uses whole rows of public.notes, whose columns have changed")
+	r.send("create or replace materialized view meters.documents as select to_jsonb(n) from notes n")
 
 	r.send(`create view meters.buyers as select who from orders; create view meters.once as select distinct * from buyers;
 		create materialized view meters.heads as select count(*) from once`)
