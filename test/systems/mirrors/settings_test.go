@@ -2,8 +2,13 @@ package mirrors
 
 import (
 	"fmt"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"strings"
 	"testing"
 
+	"github.com/sabot-stream/sabot/internal/testutil/optest"
 	"github.com/sabot-stream/sabot/internal/testutil/servertest"
 )
 
@@ -46,6 +51,103 @@ func testSettingsOfTheDatabase(t *testing.T, server *servertest.Postgres) {
 	r.expect(all, "04/t/04/05")
 	r.send("create materialized view meters.printed as select at::text from orders")
 	r.job.Kill()
+}
+
+// unusualSettings has values other than the defaults. Locales are omitted, because a server may lack them.
+var unusualSettings = map[string][]string{
+	"array_nulls":            {"off"},
+	"bytea_output":           {"escape"},
+	"datestyle":              {"'ISO, DMY'", "'ISO, YMD'", "'German, DMY'", "'SQL, MDY'", "'Postgres, MDY'"},
+	"extra_float_digits":     {"0", "-3", "3"},
+	"intervalstyle":          {"iso_8601", "sql_standard", "postgres_verbose"},
+	"quote_all_identifiers":  {"on"},
+	"timezone":               {"'CET'", "'EET'", "'Asia/Kolkata'", "'America/St_Johns'", "'UTC+3'", "'EST5EDT'"},
+	"timezone_abbreviations": {"'Australia'", "'India'"},
+	"transform_null_equals":  {"on"},
+}
+
+// sensitiveExpressions maps expressions over the table samples to the settings for which they may be refused.
+var sensitiveExpressions = map[string]string{
+	"to_char(at, 'DD HH24:MI')":                    "",
+	"to_char(date_trunc('day', at), 'DD HH24 OF')": "",
+	"extract(epoch from day::timestamptz)":         "",
+	"extract(epoch from at + interval '4 months')": "",
+	"to_char(at::date, 'YYYYMMDD')":                "",
+	"to_json(at)":                                  "",
+	"to_json(day)":                                 "",
+	"encode(bytes, 'hex')":                         "",
+	"extract(epoch from span)":                     "",
+	"ratio::numeric":                               "",
+	"at":                                           "datestyle",
+	"concat(day)":                                  "datestyle",
+	"array[day]":                                   "datestyle",
+	"row(day, span)":                               "datestyle intervalstyle",
+	"to_json(daterange(day, null))":                "datestyle",
+	"extract(doy from short_date::date)":           "datestyle",
+	"extract(doy from date '2026-03-04')":          "",
+	"extract(epoch from zoned::timestamptz)":       "timezone_abbreviations",
+	"extract(hour from at at time zone 'EST')":     "timezone_abbreviations",
+	"span":                                 "intervalstyle",
+	"to_jsonb(span)":                       "intervalstyle",
+	"format('%s', span)":                   "intervalstyle",
+	"extract(epoch from signed::interval)": "intervalstyle",
+	"bytes":                                "bytea_output",
+	"json_build_object('b', bytes)":        "bytea_output",
+	"ratio":                                "extra_float_digits",
+	"'' || ratio":                          "extra_float_digits",
+	"to_json(array[ratio])":                "extra_float_digits",
+	"(elements::text[])[2] is null":        "array_nulls",
+	"quote_ident(word)":                    "quote_all_identifiers",
+	"format('%I', word)":                   "quote_all_identifiers",
+	"word = null":                          "transform_null_equals",
+	"case nullif(word, word) when null then true end": "transform_null_equals",
+}
+
+// Each expression has the same text as in PostgreSQL, both in a query and in a view of the database. Only
+// a setting that concerns it may be the reason for a refusal.
+func TestRandomSettings(t *testing.T) {
+	server := servertest.StartPostgres(t)
+	t.Parallel()
+	for seed := range optest.Seeds(4) {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) { testRandomSettings(t, server, seed) })
+	}
+}
+
+func testRandomSettings(t *testing.T, server *servertest.Postgres, seed uint64) {
+	random := rand.New(rand.NewPCG(seed, 0))
+	var changed, settings []string
+	for _, name := range slices.Sorted(maps.Keys(unusualSettings)) {
+		if random.IntN(2) == 0 {
+			values := unusualSettings[name]
+			changed = append(changed, name)
+			settings = append(settings, name+" = "+values[random.IntN(len(values))])
+		}
+	}
+	setup := alterDatabase(settings...) + `create table samples as select 1 as id, timestamptz '2026-07-04 22:30Z' as at,
+			date '2026-03-04' as day, interval '-1 day 13:30' as span, 'a'::bytea as bytes, 1 / 3::float8 as ratio,
+			'03/04/05' as short_date, '2026-01-02 10:00 EST' as zoned, '-1 2:03' as signed, '{a,NULL}' as elements, 'a' as word;
+		alter table samples add primary key (id);`
+	expressions := slices.Sorted(maps.Keys(sensitiveExpressions))
+	for i, e := range expressions {
+		setup += fmt.Sprintf("create view e%d as select md5((%s)::text) from samples;", i, e)
+	}
+	r := newTwins(t, server, setup)
+	r.runWith("stored as table samples")
+	r.connectServer()
+	for _, s := range settings { // The connection is older than the defaults.
+		r.from.Exec("set " + s)
+	}
+	for i, e := range expressions {
+		for _, query := range []string{fmt.Sprint("table e", i), "select md5((" + e + ")::text) from samples"} {
+			got, want := r.ask(query), r.oracle(query)
+			isExplained := func(name string) bool {
+				return slices.Contains(changed, name) && strings.Contains(strings.ToLower(got), name)
+			}
+			if got != want && !slices.ContainsFunc(strings.Fields(sensitiveExpressions[e]), isExplained) {
+				t.Errorf("with %q, %s for %s: got %s, want %s", settings, query, e, got, want)
+			}
+		}
+	}
 }
 
 func TestTheTimeZoneOfMySQL(t *testing.T) {
