@@ -26,9 +26,6 @@ type invocation struct {
 func (p *restater) invoke(f *Inlined, positional []Expr, named []SelectItem, isVariadic bool) *invocation {
 	v := &invocation{CreateFunction: f.CreateFunction, args: make([]string, len(f.Parameters))}
 	v.restater = &restater{restatement: p.restatement, tokens: tokensOf(f), names: f.Names}
-	if first := v.tokens[v.tokenAt(f.Query.Start)].key; first == "begin" || first == "declare" {
-		p.fail("it calls %s, which has several statements of PL/pgSQL, and so cannot be inlined", f.Name.Name)
-	}
 	given := p.texts(positional)
 	if last := len(f.Parameters) - 1; f.Variadic && !isVariadic && len(given) > last {
 		given = append(given[:last:last], "array["+strings.Join(given[last:], ", ")+"]")
@@ -106,6 +103,9 @@ func (v *invocation) parameterOf(node Statement) int {
 func (v *invocation) expression() Expr {
 	s, ok := v.Query.Body.(*Select)
 	if !ok || len(s.Items) != 1 || s.From != nil || s.Where != nil || len(NodesOf[*Query](v.Query)) > 1 {
+		return nil
+	}
+	if _, isBlock := s.Items[0].Expr.(*Block); isBlock {
 		return nil
 	}
 	for _, n := range NodesOf[*Name](s) {
@@ -192,19 +192,7 @@ func (v *invocation) query(name string) string {
 		}
 		items, values = append(items, v.args[i]+" as "+column), append(values, table+"."+column)
 	}
-	for _, n := range NodesOf[*Parameter](v.Query) {
-		if i := v.parameterOf(n); i >= 0 {
-			v.replace(n.Span, func() string { return "(" + values[i] + ")" })
-		}
-	}
-	var body string
-	if s, ok := v.Query.Body.(*Select); ok && len(s.Items) == 1 && s.Items[0].Expr.Pos().Start == s.Start {
-		v.addEdits(s.Items[0].Expr)
-		body = "select " + v.text(s) // It is the operand of RETURN.
-	} else {
-		v.addEdits(v.Query)
-		body = v.text(v.Query)
-	}
+	body := v.body(values)
 	var outputs, columns []string
 	for i, c := range v.Columns {
 		columns = append(columns, fmt.Sprint("c", i))
@@ -223,4 +211,26 @@ func (v *invocation) query(name string) string {
 		sql += " limit 1"
 	}
 	return sql
+}
+
+// body returns the function's query, given the SQL for the values of the parameters.
+func (v *invocation) body(values []string) string {
+	var returned Expr // the operand of RETURN
+	if s, ok := v.Query.Body.(*Select); ok && len(s.Items) == 1 && s.Items[0].Expr.Pos().Start == s.Start {
+		returned = s.Items[0].Expr
+	}
+	if b, ok := returned.(*Block); ok {
+		return "select " + v.blockSQL(b, values)
+	}
+	for _, n := range NodesOf[*Parameter](v.Query) {
+		if i := v.parameterOf(n); i >= 0 {
+			v.replace(n.Span, func() string { return "(" + values[i] + ")" })
+		}
+	}
+	if returned != nil {
+		v.addEdits(returned)
+		return "select " + v.text(returned)
+	}
+	v.addEdits(v.Query)
+	return v.text(v.Query)
 }

@@ -158,12 +158,19 @@ func TestVerifyDoubtsOnlyWhatATieExplains(t *testing.T) {
 		create function owner(int) returns mood language sql as 'select mood from people where id = $1';
 		create function paid(who int) returns table (id int, cents bigint) language sql
 			as $$ select id, cents from orders o where o.who = paid.who $$;
-		create function label(c int) returns text language plpgsql as 'begin return ''#'' || euros(c); end'`)
+		create function label(c int) returns text language plpgsql as 'begin return ''#'' || euros(c); end';
+		create function band(c int) returns text language plpgsql as $$ declare n numeric(4, 1) := c / 7.0; m mood; begin
+			if n < 1 then return 'low'; elsif n < 10 then c := c + 1; end if;
+			declare n int := 2; begin c := c * n; end; raise notice '%', n; return concat(n, ' ', $1, label(c), m); end $$;
+		create function number(s text) returns int language plpgsql
+			as 'begin return s::int; exception when others then return 0; end'`)
 	// A declared table has no settings, so Sabot exchanges its days and months.
 	r.more += "create table declared with (" + r.source() + `, table = 'orders');
 		create materialized view exchanged as select (id || '/11/2026')::date from declared;`
 	defer r.start().Kill()
 	r.verifies("exchanged", 1, `"2026-11-01"`)
+	r.send("create materialized view meters.caught as select number(cents::text) from orders")
+	r.verifies("caught", 2, "number, which catches errors")
 	var names []string
 	for i, query := range []string{
 		"select id, cents, row_number() over (partition by who order by cents) from orders",
@@ -180,6 +187,7 @@ func TestVerifyDoubtsOnlyWhatATieExplains(t *testing.T) {
 		"table listed",
 		"select upto(who), cents from orders",
 		"select id, euros(cents), doubled(cents), owner(who), label(cents) from orders",
+		"select id, band(cents) from orders",
 		"select euros(sum(cents)::int, per => 10), doubled(count(*)::int) from people p, paid(p.id)",
 	} {
 		names = append(names, fmt.Sprint("v", i))
