@@ -207,10 +207,19 @@ func (v *invocation) query(name string) string {
 	}
 	sql := fmt.Sprintf(`select %s from (select %s) %s, lateral (%s) "sabot body" %s where %s`, list,
 		strings.Join(items, ", "), table, body, alias, v.isCalled(values))
-	if !v.ReturnsSet {
-		sql += " limit 1"
+	if v.ReturnsSet {
+		return sql
 	}
-	return sql
+	if s, ok := v.Query.Body.(*Select); ok && s.From == nil {
+		return sql + " limit 1"
+	}
+	// The function returns the first of its rows, which may be any of them.
+	v.Ties = "the function " + v.Name.Name
+	if v.reading < TiesFirst {
+		return sql + " limit 1"
+	}
+	return fmt.Sprintf(`with "sabot rows" as (%s limit 2) select * from "sabot rows"
+		where (select count(*) from "sabot rows") = 1`, sql)
 }
 
 // body returns the function's query, given the SQL for the values of the parameters.

@@ -31,6 +31,7 @@ func (p *restater) addReadings(tree Expr) {
 		switch n := node.(type) {
 		case *Subquery:
 			kinds[n.Query] = n.Kind
+			p.HasOpenOrder = p.HasOpenOrder || n.Kind == ArraySubquery
 		case *Query:
 			if s, ok := n.Body.(*Select); ok {
 				windows = append(windows, s.Windows...)

@@ -120,6 +120,7 @@ func (q *viewQuery) addFunction(f *function, clock time.Duration) error {
 	for _, t := range parser.NodesOf[*parser.TypeName](f.tree) {
 		q.qualifyEnum(t, f.edition)
 	}
+	readsView := false
 	for _, ref := range parser.TablesOf(f.query) {
 		target, err := q.targetIn(f, ref.Name)
 		if err == nil {
@@ -129,8 +130,14 @@ func (q *viewQuery) addFunction(f *function, clock time.Duration) error {
 		if err != nil {
 			return err
 		}
+		readsView = readsView || q.relations[target].query != nil
 	}
-	return q.addCalls(&f.relation)
+	err := q.addCalls(&f.relation)
+	// The functions that it reaches inherit its path, whereas each is restated under one path.
+	if f.definition.Path != nil && !f.definition.IsBound && (readsView || len(f.calls) > 0) {
+		q.doubt = "the function " + f.name + " passes its search path on to other functions"
+	}
+	return err
 }
 
 // targetIn resolves the name of a relation in the body of a function.

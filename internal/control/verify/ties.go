@@ -7,6 +7,7 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/internal/parser"
+	"github.com/sabot-stream/sabot/internal/plan"
 )
 
 // A row that is in the results of all readings of a query does not depend on a tie, so the view must have it.
@@ -14,23 +15,46 @@ import (
 // The remaining rows of parser.TiesFirst and parser.TiesLast bound the remaining rows of the view, but only in some
 // columns. With LIMIT 1, the view has one of the rows that tie. A sum over that row, however, is in neither
 // result. We do not trace columns through the query. Instead, the bounds apply to those columns in which they hold
-// for the database's own result, since that is known to be right.
+// for the database's own result, since that is known to be right. An aggregate may equal a bound by chance, as
+// max does, so in a query that aggregates the chosen rows only the columns that equal both bounds count.
 
 // maxOpenRows bounds the rows in memory. If more depend on ties, only the other rows are checked.
 const maxOpenRows = 1_000_000
 
+// choices describes how a query uses what SQL leaves open.
+type choices struct {
+	ignoresOrder  bool // the order within an aggregate explains a difference too
+	areAggregated bool // an aggregate or a window function may read the rows that a tie has chosen
+}
+
+// aggregatesChoices returns choices.areAggregated for the node of a view.
+func aggregatesChoices(p *plan.Plan, view *plan.Node) (found bool) {
+	aggregates := func(n *plan.Node) bool { return n.Kind == plan.KindAggregate || n.Kind == plan.KindOver }
+	p.WalkUpstream(view, func(n *plan.Node) bool {
+		if !aggregates(n) {
+			return true
+		}
+		p.WalkUpstream(n, func(input *plan.Node) bool { // The optimizer may choose a row with an aggregate.
+			found = found || (input != n && (input.Kind == plan.KindTop || aggregates(input)))
+			return !found
+		})
+		return false
+	})
+	return found
+}
+
 // openRows has the rows that are not in all results.
 type openRows struct {
 	*rowDiff
-	ignoresOrder bool
-	byOrigin     [][]textRow
-	lost         []textRow // These are in all results, but not in the view.
+	choices
+	byOrigin [][]textRow
+	lost     []textRow // These are in all results, but not in the view.
 }
 
 // reportUnexplained reports whether the view has differences that no tie explains, and then replaces those of the
-// result with them. With ignoresOrder, the order within an aggregate explains a difference too.
-func (d *rowDiff) reportUnexplained(ctx context.Context, r *Result, ignoresOrder bool) (found bool, _ error) {
-	o := openRows{rowDiff: d, ignoresOrder: ignoresOrder, byOrigin: make([][]textRow, 1+len(d.readings))}
+// result with them.
+func (d *rowDiff) reportUnexplained(ctx context.Context, r *Result, c choices) (found bool, _ error) {
+	o := openRows{rowDiff: d, choices: c, byOrigin: make([][]textRow, 1+len(d.readings))}
 	count := 0
 	for _, p := range d.partitions {
 		rows, err := d.read(ctx, p)
@@ -54,7 +78,7 @@ func (d *rowDiff) reportUnexplained(ctx context.Context, r *Result, ignoresOrder
 	missing, extra := o.lost, []textRow(nil)
 	if count <= maxOpenRows {
 		missing, extra = o.unexplained()
-	} else if ignoresOrder { // The view may have the lost rows in another order.
+	} else if c.ignoresOrder { // The view may have the lost rows in another order.
 		return false, nil
 	}
 	if len(missing)+len(extra) == 0 {
@@ -80,6 +104,9 @@ func (o *openRows) unexplained() (missing, extra []textRow) {
 	}
 	// The first check finds a row that is lost among its peers, for which the second has no lower bound.
 	for _, mustBeEqual := range []bool{true, false} {
+		if !mustBeEqual && o.areAggregated {
+			break
+		}
 		columns := o.boundedColumns(right, bounds, mustBeEqual)
 		if columns == nil {
 			continue

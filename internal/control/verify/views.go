@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -84,6 +85,9 @@ func (c *viewComparison) run(ctx context.Context) error {
 		if c.query.builtIn, err = db.BuiltIn(ctx, names); err != nil {
 			return err
 		}
+		if len(c.query.builtIn) > 0 && slices.Index(c.query.plan.Defaults().SearchPath, "pg_catalog") > 0 {
+			c.query.doubt = "the search path may put another function " + c.query.builtIn[0] + " before the built-in one"
+		}
 	}
 	if err := c.align(ctx, db, first.rows); err != nil {
 		return err
@@ -145,7 +149,8 @@ func (c *viewComparison) compare(ctx context.Context, db rowhash.Querier, diff *
 		c.query.doubt = fmt.Sprintf("%s, which could not be checked: %s", doubt, explain(err))
 		return nil
 	}
-	found, err := diff.reportUnexplained(ctx, &c.result, open.hasOpenOrder)
+	made := choices{ignoresOrder: open.hasOpenOrder, areAggregated: aggregatesChoices(c.query.plan, c.query.node)}
+	found, err := diff.reportUnexplained(ctx, &c.result, made)
 	if !found {
 		c.query.doubt = doubt
 	}

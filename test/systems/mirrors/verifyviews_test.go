@@ -171,6 +171,14 @@ func TestVerifyDoubtsOnlyWhatATieExplains(t *testing.T) {
 	r.verifies("exchanged", 1, `"2026-11-01"`)
 	r.send("create materialized view meters.caught as select number(cents::text) from orders")
 	r.verifies("caught", 2, "number, which catches errors")
+	// Sabot and the database may choose other rows here, and an aggregate of them may equal a bound by chance.
+	r.exec(`create table doses (id int primary key, p int, g int, v int);
+		insert into doses values (1, 1, 1, 30), (2, 1, 1, 20), (3, 1, 2, 10);
+		create function dose(k int) returns int language sql as 'select v from doses where g = k'`)
+	r.send(`create materialized view meters.most as select p, max(v) from (select distinct on (g) * from doses) d group by p;
+		create materialized view meters.collected as select array(select v from doses);
+		create materialized view meters.chosen as select dose(g) from doses`)
+	r.verifies("most collected chosen", 2, "3 unconfirmed")
 	var names []string
 	for i, query := range []string{
 		"select id, cents, row_number() over (partition by who order by cents) from orders",
