@@ -30,6 +30,13 @@ func (b *Binder) finish(tree parser.Expr, e plan.Expr) plan.Expr {
 		e.Args = []plan.Expr{a[0], a[1], a[2].Args[0]}
 	case e.Op == plan.OpCast && b.IsRow(a[0]) && types.IsText(b.typeOrNull(e)):
 		e.Args = []plan.Expr{b.withoutFieldNames(a[0])}
+	case slices.Contains(printing, e.Operation()) && e.Func != "||" && slices.ContainsFunc(a, b.IsRow):
+		e.Args = mapped(a, func(x plan.Expr) plan.Expr { // A struct with names would be printed as JSON.
+			if b.IsRow(x) {
+				return b.withoutFieldNames(x)
+			}
+			return x
+		})
 	case e.Op == plan.OpCast && types.Is(b.typeOrNull(a[0]), types.SystemChar) && types.IsInteger(b.typeOrNull(e)):
 		e.Args = []plan.Expr{plan.Call("ascii", a[0])}
 	case e.Func == "age" && len(a) == 1 && types.IsOID(b.typeOrNull(a[0])):
