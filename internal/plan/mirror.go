@@ -137,6 +137,8 @@ type MirrorTable struct {
 	Suspect *ExcludedColumn `json:"suspect,omitempty"`
 	// Object is a digest of the ids that the server has for the table. It is empty if there are none.
 	Object string `json:"object,omitempty"`
+	// Collation is the default collation of its database, as in connectors.WithDefaultCollation.
+	Collation string `json:"collation,omitempty"`
 	// HasChildren is as in connectors.ListedTable.
 	HasChildren bool `json:"has_children,omitempty"`
 	// ID is as in connectors.ListedTable. ColumnIDs has the ids of Columns, without that prefix.

@@ -149,6 +149,7 @@ func (m *Mirror) decideTable(f Facts, was plan.MirrorTable, listed connectors.Li
 	t.ID, t.ColumnIDs = listed.ID, columnIDs(listed, t.Columns)
 	t.Owner = listed.Owner
 	t.HasChildren = listed.HasChildren
+	t.Collation = connectors.DefaultCollation(listed.Schema)
 	if m.IsOnDemand() {
 		return offerToQueries(t, listed)
 	}

@@ -1,6 +1,7 @@
 package binder
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -234,4 +235,31 @@ func (b *Binder) withJSONCollation(e plan.Expr) plan.Expr {
 		return e
 	}
 	return plan.Cast(e, types.WithCollation(types.String, name))
+}
+
+// collationOfCall returns the collation that some arguments determine, or "" for the default. Omitted
+// arguments are zero.
+func (b *Binder) collationOfCall(args []plan.Expr) string {
+	var all []arrow.DataType
+	for _, arg := range args {
+		if arg.Op != "" && types.Collation(b.typeOrNull(arg)) != b.defaultCollation() { // The default yields to any other.
+			all = append(all, b.typeOrNull(arg))
+		}
+	}
+	return types.Collation(types.DeriveCollation(types.String, all...))
+}
+
+// inCollationOfCall gives a string the collation that the parameters, the variables and the result of a
+// function have in Postgres, wherever their values come from. It returns any other value as it is.
+func (b *Binder) inCollationOfCall(at node, v *invocation, e plan.Expr) plan.Expr {
+	t := b.typeOrNull(e)
+	own, want := types.Collation(t), cmp.Or(v.collation, b.defaultCollation())
+	switch {
+	case v.External != nil, !types.IsText(t), own == want, own == "" && v.collation == "":
+		return e
+	case want == "":
+		b.fail(at, sqlstate.Unsupported, "the function %q converts a string of the collation %q to the default one: "+
+			"compute its value in the statement", v.Name.Name, own)
+	}
+	return plan.Cast(e, types.WithCollation(t, want))
 }

@@ -49,6 +49,7 @@ type invocation struct {
 	at   node
 	args []plan.Expr // zero where the default applies
 
+	collation string     // as from collationOfCall
 	variables []variable // of PL/pgSQL, outermost first
 }
 

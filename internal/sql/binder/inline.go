@@ -43,6 +43,7 @@ func (k *block) invoke(v invocation) plan.Expr {
 		} else {
 			result = body.valueOfRows(v)
 		}
+		result = body.withDefaultCollation(body.inCollationOfCall(v.at, v, result))
 		if v.Strict && len(v.args) > 0 {
 			result = k.sameType(result, plan.If(allPresent(v.args), result, nil))
 		}
@@ -90,11 +91,12 @@ func (k *block) inBody(v invocation, asColumns bool, bind func(*block, *invocati
 		k.noteBareNames(v.Query)
 	}
 	v.args = slices.Clone(v.args)
+	v.collation = k.collationOfCall(v.args)
 	for i, p := range v.Parameters {
 		if v.args[i].Op == "" {
 			v.args[i] = body.expr(p.Default)
 		}
-		v.args[i] = body.as(v.args[i], p.Type)
+		v.args[i] = body.inCollationOfCall(v.at, &v, body.as(v.args[i], p.Type))
 		arg := v.args[i]
 		isConstant := len(arg.Columns()) == 0 && !arg.CallsExternal()
 		if asColumns && arg.Op != plan.OpCol && !isConstant {

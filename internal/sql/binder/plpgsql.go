@@ -89,7 +89,7 @@ func (t *translator) declare(variables []parser.Variable, p path, next continuat
 	if d.Initial != nil {
 		initial = t.bind(d.Initial, p)
 	}
-	return t.compute(&d.Name, t.assigned(&d.Name, initial, d.Type), p, func(value plan.Expr) plan.Expr {
+	return t.compute(&d.Name, t.stored(&d.Name, initial, d.Type, p), p, func(value plan.Expr) plan.Expr {
 		p := p
 		p.variables = append(slices.Clip(p.variables), variable{d.Name.Normalized(), d.Type, value})
 		return t.declare(variables[1:], p, next)
@@ -135,7 +135,7 @@ func (t *translator) assignStep(s *parser.Assign, p path, next continuation) pla
 	} else {
 		t.fail(&s.Target, sqlstate.SyntaxError, "there is no variable %q: add it to DECLARE", name)
 	}
-	return t.compute(s, t.assigned(s.Value, t.bind(s.Value, p), typ), p, func(value plan.Expr) plan.Expr {
+	return t.compute(s, t.stored(s.Value, t.bind(s.Value, p), typ, p), p, func(value plan.Expr) plan.Expr {
 		*target = value
 		return next(changed)
 	})
@@ -276,6 +276,11 @@ func (t *translator) after(first, result plan.Expr) plan.Expr {
 // failIf returns a value that fails its row if a condition is true.
 func (t *translator) failIf(condition plan.Expr, message string, state sqlstate.Code) plan.Expr {
 	return t.whereNeeded(plan.Call("assert", plan.If(condition, false, true), message, string(state)))
+}
+
+// stored is like assigned for a variable, which has the collation of the call.
+func (t *translator) stored(at node, e plan.Expr, name *parser.TypeName, p path) plan.Expr {
+	return t.inCollationOfCall(at, &p.invocation, t.assigned(at, e, name))
 }
 
 // assigned converts a value as PL/pgSQL does for a variable or a result. Unlike a cast, that never truncates text.

@@ -55,6 +55,9 @@ func (s *snapshot) entryOf(found jobRelation) (entry binder.Entry, err error) {
 		entry.Table, err = s.tableOfMirror(s.ctx, found)
 		t := found.named.Target
 		listed, _ := found.catalog.Plan.MirrorOf(t.Mirror).Table(t.Schema, t.Name)
+		if err == nil {
+			entry.Table.Collation = listed.Collation
+		}
 		entry.HasChildren = listed.HasChildren
 		entry.Excluded = listed.Excluded
 	default:

@@ -98,6 +98,7 @@ func TestDefinitionsOfTheDatabase(t *testing.T) {
 	t.Run("shadowed names", func(t *testing.T) { testShadowedNames(t, server) })
 	t.Run("changed definitions", func(t *testing.T) { testFreshReadsOfChangedDefinitions(t, server) })
 	t.Run("swapped names", func(t *testing.T) { testSwappedNamesInAScript(t, server) })
+	t.Run("collations", func(t *testing.T) { testCollationsOfCalls(t, server) })
 	t.Run("renames", func(t *testing.T) { testRenamesAtTheSource(t, server) })
 	t.Run("zones", func(t *testing.T) { testDefaultZones(t, server) })
 	t.Run("settings", func(t *testing.T) { testSettingsOfTheDatabase(t, server) })
@@ -192,6 +193,36 @@ func testMeaningOfDefinitions(t *testing.T, server *servertest.Postgres) {
 	r.await(func() string { return mismatch(r.ask("table added"), "7") }, r.job)
 	r.expect("select count(*) from pg_views where viewname = 'waiting'", "1")
 	migration.Exec("commit")
+}
+
+// The parameters, the variables and the result of a function have the collation of its arguments.
+func testCollationsOfCalls(t *testing.T, server *servertest.Postgres) {
+	r := newTwins(t, server, `create table words (id int primary key, word text collate "en-US-x-icu");
+		insert into words values (1, 'a'), (2, 'B');
+		create function second(a text, b text) returns bool language sql as $$ select b < 'B' $$;
+		create function word_of(k int) returns text language sql as 'select word from words where id = k';
+		create function label(a text) returns text language sql as $$ select 'a'::text $$;
+		create function own(a text) returns bool language plpgsql as $$ declare b text := 'a'; begin return b < 'B'; end $$`)
+	r.start()
+	r.create("select second(word, 'a'), label(word) < 'B' as first, own(word) from words",
+		"select second(name, 'a'), label(name) < 'B' as first, own(name) from users")
+	r.awaitEqual()
+	r.expectError("create materialized view meters.v as select word_of(id) < 'B' from users", "to the default one")
+}
+
+// A string that derives from no column has the default collation, in a query and in a view.
+func TestDefaultCollationOfAMirror(t *testing.T) {
+	server := servertest.StartPostgres(t)
+	t.Parallel()
+	server.Database(t).Exec("create database english template template0 locale_provider icu icu_locale 'en-US'")
+	r := &mirrorRig{from: server.Open(t, "english")}
+	r.from.Exec(`create table t (id int primary key); insert into t values (1), (2);
+		create function label(k int) returns text language plpgsql
+			as $$ begin if k = 1 then return 'a'; end if; return 'B'; end $$`)
+	r.define(t, func() string { return "create mirror db from (" + r.source() + ");" })
+	r.runWith("first as select min(label(id)) from t", "stored as table t")
+	r.expect("table meters.first", "a")
+	r.expect("select min(case id when 1 then 'a' else 'B' end) from public.t", "a")
 }
 
 // Nothing but the fresh read makes the job list the database, and each read must be right at once.
