@@ -72,6 +72,8 @@ type View struct {
 	Catalog Catalog
 	Origin  Origin
 	Problem error // why a view with an origin cannot be read; Query is then nil
+	// OmitsColumns means that the view has gained columns since the statement was written, and Query lacks them.
+	OmitsColumns bool
 }
 
 // Env is the context of a statement.

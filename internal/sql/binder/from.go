@@ -127,7 +127,9 @@ func (b *Binder) tableRef(f *parser.TableRef, outer *scope) source {
 	r := b.query(entry.View.Query, nil)
 	r.Outputs = entry.chosen(b.renamed(r.Outputs, entry.View.Columns))
 	b.source, b.env.Catalog = source, catalog
-	return b.derived(r, name, f.Alias)
+	s := b.derived(r, name, f.Alias)
+	s.names.tables[0].omitsColumns = entry.View.OmitsColumns
+	return s
 }
 
 // chosen applies Choose to the columns of the relation.

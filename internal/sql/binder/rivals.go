@@ -38,7 +38,9 @@ type rivals struct {
 // checkRivals fails if the database would use an operator or a cast of its own for a node. It must be called
 // for each node after its operands.
 func (k *block) checkRivals(tree parser.Expr, e plan.Expr) {
-	if k.rivals == nil {
+	// A session may have looked for its database only now, to find the type of a cast.
+	cast, isCast := tree.(*parser.Cast)
+	if k.rivals == nil || (k.rivals.operators == nil && isCast && cast.Type.Defined != nil) {
 		k.rivals = &rivals{}
 		if catalog, ok := k.env.Catalog.(DatabaseCatalog); ok {
 			k.rivals.operators = catalog.DatabaseOperators()
@@ -168,8 +170,9 @@ func (r *rivals) inCall(c *parser.Call) *Operator {
 	}
 	var cast *Operator
 	switch {
-	case strings.Contains(c.Name, "json"): // These print the built-in types themselves.
-		cast = r.internalCast(slices.DeleteFunc(slices.Clone(args), pgcatalog.HasType), "json")
+	case strings.Contains(c.Name, "json"): // These print the built-in types themselves, but a row may have others.
+		isBuiltIn := func(name string) bool { return pgcatalog.HasType(name) && strings.TrimPrefix(name, "_") != "record" }
+		cast = r.internalCast(slices.DeleteFunc(slices.Clone(args), isBuiltIn), "json")
 	case c.Name == "quote_literal", c.Name == "quote_nullable":
 		cast = r.internalCast(args, "text")
 	}
@@ -246,6 +249,7 @@ func (k *block) yieldsToBuiltIn(v *invocation, c *parser.Call, values []plan.Exp
 	}
 	own, hasDomain := k.parametersOf(v.Function, len(args))
 	switch cost := own.Cost(args); {
+	case cost < least && takesRowOfTable(own, args): // The argument may be the row of another table.
 	case cost != least:
 		return least < cost
 	case !hasDomain && slices.Equal(own, builtIn):
@@ -254,6 +258,16 @@ func (k *block) yieldsToBuiltIn(v *invocation, c *parser.Call, values []plan.Exp
 	// The choice depends on facts that Sabot lacks, such as the domain of a column.
 	k.fail(c, sqlstate.AmbiguousFunction, "%s may mean the database's %s or a built-in function: write it with its "+
 		"schema, which is pg_catalog for the built-in one", c.Name, v.Origin.Object)
+	return false
+}
+
+// takesRowOfTable reports whether a row is passed to a parameter with the type of a user.
+func takesRowOfTable(parameters, args pgcatalog.Signature) bool {
+	for i, parameter := range parameters {
+		if args[i] != parameter && pgcatalog.IsSameType(args[i], parameter) {
+			return true
+		}
+	}
 	return false
 }
 

@@ -36,6 +36,8 @@ type table struct {
 
 	scanned *algebra.Table // nil unless it is a table of the catalog
 	fields  []Output       // of its whole row; nil: columns
+
+	omitsColumns bool // as in View
 }
 
 // Find returns the indices of the items that an identifier names. An unquoted one means its lower-case
@@ -118,6 +120,10 @@ func (b *Binder) resolve(s *scope, n *parser.Name) (plan.Expr, string) {
 		if t := level.table(n.Parts[0]); t != nil {
 			if t.scalar {
 				return wholeRow(t), t.name
+			}
+			if t.omitsColumns { // In Postgres, the row would have them.
+				b.fail(n, sqlstate.Unsupported, "the whole row of %q has gained columns since this statement was written: "+
+					"run it again with CREATE OR REPLACE", t.name)
 			}
 			if t.scanned != nil {
 				b.WholeRows = append(b.WholeRows, t.scanned)

@@ -251,8 +251,10 @@ func (b *Binder) tableFunction(f *parser.TableFunction, lateral *scope) source {
 	f = k.withRowArgument(f)
 	var values []plan.Expr
 	position := b.New("ordinality", types.Int64)
-	if !b.returnsSet(f.Name) { // a scalar function has one row
-		values = []plan.Expr{k.expr(&parser.Call{Span: f.Span, Name: f.Name, Written: f.Written, Args: f.Args, Named: f.Named})}
+	call := &parser.Call{Span: f.Span, Name: f.Name, Written: f.Written, Args: f.Args, Named: f.Named}
+	// A scalar function has one row, even if it overloads one that returns a set.
+	if !b.returnsSet(f.Name) || k.resolveCall(call) != nil {
+		values = []plan.Expr{k.expr(call)}
 		k.deferred[position] = &deferred{at: f, value: plan.Lit(1)}
 	} else {
 		lists, fields := k.lists(f, f.Name, f.Args)

@@ -63,8 +63,9 @@ func (k *block) resolveCall(c *parser.Call) (best *invocation) {
 	_, isAggregate := aggfunc.Lookup(c.Name)
 	_, err := k.TypeOf(plan.Expr{Op: plan.OpCall, Func: c.Name, Args: args})
 	_, isUnknown := errors.AsType[*kernel.UnknownFunctionError](err)
+	hasBuiltIn := isAggregate || !isUnknown || k.returnsSet(c.Name)
 	switch {
-	case best == nil && (isAggregate || !isUnknown) && (overloads[0].Catalog == nil || k.mayIgnoreOverloads(c, args)):
+	case best == nil && hasBuiltIn && (overloads[0].Catalog == nil || k.mayIgnoreOverloads(c, args)):
 		return nil
 	case best == nil:
 		var given []string

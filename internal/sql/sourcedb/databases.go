@@ -55,6 +55,7 @@ func (d Databases) View(t plan.Target) *binder.View {
 		view.SQL = "SELECT " + strings.Join(kept, ", ") + " FROM (" + view.SQL + ") v"
 	}
 	inlined := d.scopeIn(m).view(view)
+	inlined.OmitsColumns = len(kept) < len(names)
 	for _, name := range names {
 		if name == "" {
 			continue

@@ -31,6 +31,7 @@ type scope struct {
 	callers    []string              // the owners of the enclosing functions and materialized view
 	within     connectors.Definition // zero unless the text is a definition
 	isOfClient bool                  // the text is the statement of a client
+	setPath    []string              // from the innermost function with SET search_path; may be nil
 	depth      int                   // the number of enclosing definitions
 }
 
@@ -41,7 +42,7 @@ func (s scope) inside(d plan.MirrorDefinition) scope {
 	s.depth++
 	s.within, s.isOfClient = d.Definition, false
 	if d.Kind == connectors.MaterializedDefinition { // The database refreshes it as its owner.
-		s.callers = []string{d.Owner}
+		s.callers, s.setPath = []string{d.Owner}, nil
 	}
 	if d.Kind != connectors.FunctionDefinition {
 		// The server has qualified all names. A view lends the privileges of its owner to its readers,
@@ -51,9 +52,14 @@ func (s scope) inside(d plan.MirrorDefinition) scope {
 	}
 	s.callers = append(slices.Clip(s.callers), d.Owner)
 	s.owners = slices.Compact(slices.Sorted(slices.Values(slices.Concat(s.owners, s.callers))))
-	if d.Path != nil {
+	switch {
+	case d.IsBound && d.Path != nil: // The server has qualified all names.
 		s.path = d.Path
-	} else if len(s.path) == 0 || slices.Equal(s.path, []string{"pg_catalog"}) { // The caller has been deparsed.
+	case d.Path != nil:
+		s.path, s.setPath = d.Path, d.Path
+	case s.setPath != nil: // It applies until its function returns, also inside the views that this reads.
+		s.path = s.setPath
+	case len(s.path) == 0 || slices.Equal(s.path, []string{"pg_catalog"}): // The caller has been deparsed.
 		s.path = s.mirror.SearchPath
 	}
 	return s
@@ -281,6 +287,10 @@ func (s scope) trusts(role string) bool {
 func (s scope) function(d plan.MirrorDefinition) *binder.Function {
 	f := &binder.Function{Source: d.SQL, Catalog: s.inside(d), Origin: originOf(d)}
 	f.CreateFunction, f.Problem = parseChecked[*parser.CreateFunction](s, d)
+	if f.Problem == nil && d.Path != nil && !d.IsBound && callsInDefault(f.CreateFunction) {
+		// The default runs under the path of the caller, but is bound with the body.
+		f.Problem = problem(sqlstate.Unsupported, "it sets its search path, and a default calls another function")
+	}
 	if f.Problem == nil && f.Language == parser.LanguageSQL {
 		return f
 	}
@@ -454,4 +464,19 @@ func CurrentColumns(t plan.MirrorTable, schema *arrow.Schema, ids connectors.Ide
 		current = append(current, name)
 	}
 	return current
+}
+
+// callsInDefault reports whether the default of a parameter calls a function of the database.
+func callsInDefault(f *parser.CreateFunction) bool {
+	for _, p := range f.Parameters {
+		if p.Default == nil {
+			continue
+		}
+		for _, call := range parser.NodesOf[*parser.Call](p.Default) {
+			if call.Written.Schema != "" && !call.BuiltIn {
+				return true
+			}
+		}
+	}
+	return false
 }

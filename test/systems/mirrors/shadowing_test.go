@@ -32,11 +32,19 @@ func testShadowedNames(t *testing.T, server *servertest.Postgres) {
 		create function generate_series(date, date, interval) returns setof int language plpgsql
 			as 'begin loop return next 1; exit; end loop; end';
 		create table string (n int);
+		create function row_to_json(orders) returns json return '8'::json;
+		create function document(stage) returns json return '{}'::json; create cast (stage as json) with function document;
+		create function unnest(date[]) returns int return 42;
+		create schema other; create table other.limits as select 2 as id; alter table other.limits add primary key (id);
 		create table events (n int primary key) partition by list (n); create table all_events partition of events default;
 		create table oracle.users as select 7 as id;
 		create function first_user() returns int language sql set search_path = oracle, public as 'select min(id) from users';
 		create table limits (id int primary key, "Amount" int); insert into limits values (1, 150);
 		create function is_over(amount int) returns bool language sql as 'select amount > "Amount" from limits';
+		create function first_limit() returns int language sql as 'select min(id) from limits';
+		create view limited as select first_limit();
+		create function through_view() returns int language sql set search_path = other as 'table public.limited';
+		create function by_default(n int = first_limit()) returns int language sql set search_path = other as 'select n';
 		create function lower(int) returns text return 'own';
 		create function own_upper() returns text language sql set search_path = public, pg_catalog as $$ select upper('a') $$;
 		create function upper(text) returns text return 'own';
@@ -49,6 +57,9 @@ func testShadowedNames(t *testing.T, server *servertest.Postgres) {
 		"select own.lower(name) from users":                                    "function own.lower cannot be used",
 		"select name::own.text from users":                                     "type own.text cannot be used",
 		"select 'new'::stage::text from users":                                 "cast (public.stage AS text) cannot be used",
+		"select to_json(s) from (select 'new'::stage from users) s":            "cast (public.stage AS json) cannot be used",
+		"select row_to_json(o) from (select id from users) o":                  "write it with its schema",
+		"select by_default()":                                                  "a default calls another function",
 		"select id || name from users":                                         "operator public.||(integer, text) cannot be used",
 		"select array[id] && array[1] from users":                              "operator public.&&(integer[], integer[]) cannot be used",
 		"table hidden_operator":                                                "it uses the operator public.=(integer, text)",
@@ -67,6 +78,8 @@ func testShadowedNames(t *testing.T, server *servertest.Postgres) {
 		"select title('new'), joined(id, name), id operator(pg_catalog.||) name, name || name from only users",
 		"select public.initcap(name), pg_catalog.initcap(name), lower(name), lower(id), upper(name), own_upper() from users",
 		"select count(*) from events",
+		"select u, n from users, unnest(array[date '2026-03-04']) u, unnest(array[1, 2]) n",
+		"select through_view(), first_limit()",
 		"select is_over(cents) from orders",
 		`select 'other'::"Stage", 'new'::stage`,
 		`select -id as "Cents" from orders order by cents limit 1`,
@@ -76,14 +89,17 @@ func testShadowedNames(t *testing.T, server *servertest.Postgres) {
 	r.expect("select pg_catalog.month(at) from orders limit 1", "3")
 
 	// Sabot's function must not take over from a dropped one.
-	r.create("select year(at::date) from orders")
+	r.create("select year(at::date) from orders", "select length(concat(limited)) from limited")
 	r.awaitEqual()
 	r.job.Kill()
-	r.from.Exec(`drop function year cascade;
+	r.from.Exec(`drop function year cascade; create or replace view limited as select first_limit(), 2 as second;
 		do $$ begin execute format('alter database %I set search_path = oracle, public', current_database()); end $$`)
 	r.start()
 	r.connectServer()
 	r.expectError("refresh materialized view meters.v0", "function year cannot be used: it has been dropped")
+	r.expectError("refresh materialized view meters.v1", "has gained columns")
+	r.send("create or replace materialized view meters.v1 as select length(concat(limited)) from limited")
+	r.expect("table meters.v1", "5")
 	r.expectError("table users", "users means oracle.users")
 	r.expect("select count(*) from public.users", "2")
 }
