@@ -2,6 +2,7 @@ package binder
 
 import (
 	"github.com/sabot-stream/sabot/arrow/sqlstate"
+	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/internal/operators/aggfunc"
 	"github.com/sabot-stream/sabot/internal/parser"
 	"github.com/sabot-stream/sabot/internal/plan"
@@ -29,6 +30,9 @@ func (k *block) lower(tree parser.Expr) plan.Expr {
 			return e, ok, nil
 		},
 		Finish: func(tree parser.Expr, e plan.Expr) plan.Expr {
+			if f, ok := tree.(*parser.Field); ok && types.IsJSON(k.typeOrNull(e.Args[0])) {
+				k.checkFieldOfJSON(f)
+			}
 			e = k.guarded(k.finish(tree, k.withFlagOperands(tree, k.inferOperands(tree, e))))
 			k.checkRivals(tree, e)
 			algebra.CheckSize(e)

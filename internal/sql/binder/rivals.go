@@ -215,6 +215,17 @@ func (r *rivals) implicitCast(candidates []pgcatalog.Signature, args pgcatalog.S
 	return nil
 }
 
+// checkFieldOfJSON refuses (x).f if the database has a function f. Only Sabot selects a key of JSON that way,
+// whereas Postgres would call the function.
+func (k *block) checkFieldOfJSON(f *parser.Field) {
+	name := parser.Ident{Identifier: f.Name}.Normalized()
+	overloads := k.overloadsOf(name, parser.FunctionName{Name: name})
+	if len(overloads) > 0 && overloads[0].Catalog != nil {
+		k.fail(f, sqlstate.AmbiguousFunction, "this may mean a key or the database's %s: write -> '%s', or %[2]s(...)",
+			overloads[0].Origin.Object, name)
+	}
+}
+
 // mayIgnoreOverloads reports whether a call is left to a built-in function if none of the database's
 // functions of that name accepts its arguments. What only Sabot has must not stand in for them.
 func (k *block) mayIgnoreOverloads(c *parser.Call, values []plan.Expr) bool {

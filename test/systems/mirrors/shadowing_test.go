@@ -32,6 +32,7 @@ func testShadowedNames(t *testing.T, server *servertest.Postgres) {
 		create function generate_series(date, date, interval) returns setof int language plpgsql
 			as 'begin loop return next 1; exit; end loop; end';
 		create table string (n int);
+		create function size(jsonb) returns int return 42;
 		create function row_to_json(orders) returns json return '8'::json;
 		create function document(stage) returns json return '{}'::json; create cast (stage as json) with function document;
 		create function unnest(date[]) returns int return 42;
@@ -59,6 +60,7 @@ func testShadowedNames(t *testing.T, server *servertest.Postgres) {
 		"select 'new'::stage::text from users":                                 "cast (public.stage AS text) cannot be used",
 		"select to_json(s) from (select 'new'::stage from users) s":            "cast (public.stage AS json) cannot be used",
 		"select row_to_json(o) from (select id from users) o":                  "write it with its schema",
+		"select ('{}'::jsonb).size from users":                                 "may mean a key or the database's function public.size",
 		"select by_default()":                                                  "a default calls another function",
 		"select id || name from users":                                         "operator public.||(integer, text) cannot be used",
 		"select array[id] && array[1] from users":                              "operator public.&&(integer[], integer[]) cannot be used",
