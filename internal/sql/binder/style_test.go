@@ -31,7 +31,7 @@ func TestSettingsRefuseOnlyWhatTheyChange(t *testing.T) {
 		{"array_nulls=off", "'{a,null}'::text[]; 'a' = any('{NULL}'::text[])", `'{"NULL"}'::text[]; array['a', null]`},
 		{"standard_conforming_strings=off", `'a\n'`, `e'a\\n'; $$\$$`},
 		{"transform_null_equals=on", "1 = null; case 1 when null then 2 end", "1 = null::int; 1 <> null"},
-		{"quote_all_identifiers=on", "quote_ident('a'); format('%1$I', 'a')", "format('%s', 'a')"},
+		{"quote_all_identifiers=on", "quote_ident('a'); pg_typeof('a'::text); format('%1$I', 'a')", "format('%s', 'a')"},
 		{"server_encoding=LATIN1", "md5('é'); octet_length('é'::text)", "md5('e'); length('é')"},
 		{"server_encoding=SQL_ASCII", "length('é'); substr('é', 1, 1)", "length('e'); 'é' || 'e'"},
 	} {

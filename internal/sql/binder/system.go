@@ -105,6 +105,10 @@ func (k *block) castEach(c *parser.Cast) plan.Expr {
 
 // typeNameOf binds pg_typeof, whose result is a regtype, or a text if there is no catalog.
 func (k *block) typeNameOf(arg parser.Expr) plan.Expr {
+	if style := k.env.Style; style.QuotesAll {
+		k.fail(arg, sqlstate.Unsupported, "pg_typeof depends on the database's quote_all_identifiers: %s",
+			style.Remedy("quote_all_identifiers"))
+	}
 	e := k.expr(arg)
 	element, isArray := pgtypes.Of(k.typeOf(arg, e))
 	_, isLiteral := arg.(*parser.Literal)
