@@ -102,6 +102,7 @@ func (c catalog) bindWithClock(r *relation, key []string, step time.Duration) (*
 		HasTop:         algebra.Contains(q.bound.Node, algebra.TopOp),
 		HasTimeWindow:  algebra.Contains(q.bound.Node, algebra.TimeWindowOp),
 		JSONCollations: b.JSONCollations(q.bound),
+		Collation:      b.DefaultCollation(),
 	}
 	q.schema, q.identity = arrow.NewSchema(fields, nil), b.Identify(q.bound.Node, q.bound.Columns())
 	q.identity.Rows = plan.Hash(q.identity.Rows, key)

@@ -274,6 +274,7 @@ func (c *compiler) viewTable(r *relation) (*algebra.Table, error) {
 		storedAs[names[k]] = o.Name
 	}
 	t.StoredNames = storedAs
+	t.Collation = v.traits.Collation
 	t.JSONCollations = v.traits.JSONCollations
 	t.EventTime, t.TimeColumns = timeColumns(c.TypeOf(v.computed).EventTime, names, storedAs)
 	v.table, c.viewTables[t] = t, v

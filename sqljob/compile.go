@@ -288,6 +288,7 @@ func (c *compiler) view(r *relation) (*view, error) {
 	c.describeQuery(plan.MaterializedRelation, q, v.stored.Name)
 	described := c.planRelation(plan.MaterializedRelation, q.name)
 	described.Origins = c.originsOf(q)
+	described.Collation = q.traits.Collation
 	described.JSONCollations = q.traits.JSONCollations
 	described.Zone, described.IsDefaultZone = c.settingsOf(r).TimeZone, c.takesSettings(r) && !r.hasZone
 	described.Clock = cmp.Or(r.options.Clock, r.defaults.Clock)

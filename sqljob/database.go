@@ -154,6 +154,9 @@ func (m mentionRecorder) DatabaseOperators() []binder.Operator {
 	return m.databases().DatabaseOperators()
 }
 
+// DatabaseCollation implements binder.DatabaseCatalog.
+func (m mentionRecorder) DatabaseCollation() string { return m.databases().DatabaseCollation() }
+
 // noteWholeRows records the captured tables whose rows a bound query uses as values.
 func (c *compiler) noteWholeRows(q *query) {
 	for _, t := range q.binder.WholeRows {

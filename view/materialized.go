@@ -45,6 +45,8 @@ type Materialized struct {
 	// TypeModifiers has the modifiers of the columns that come unchanged from a captured table, by
 	// name, as of the job's last start. See connectors.WithTypeModifiers.
 	TypeModifiers map[string]int32
+	// Collation is as in connectors.WithDefaultCollation.
+	Collation string
 	// JSONCollations is as in connectors.WithJSONCollations. Callers must not modify it.
 	JSONCollations map[string]string
 	// Omitted describes the input that is missing from the view, or from the views that its job
@@ -118,6 +120,7 @@ func (v *View) materializedOf(s *version) (all []*Materialized, err error) {
 			return nil, err
 		}
 		m.TypeModifiers = modifiers.of(s.manifest, m.table)
+		m.Collation = m.table.relation.Collation
 		m.JSONCollations = m.table.relation.JSONCollations
 		all = append(all, m)
 	}

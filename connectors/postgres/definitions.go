@@ -108,6 +108,9 @@ func (d Database) definitions(ctx context.Context, l definitionLister, earlier [
 	if err == nil {
 		defaults.Shadowing, err = l.shadowingRelations(ctx, definitions)
 	}
+	if err == nil {
+		defaults.UserSchemas, err = l.userSchemas(ctx, definitions)
+	}
 	if err != nil {
 		return connectors.Defaults{}, nil, retry("read the settings and privileges: %v", err)
 	}

@@ -194,13 +194,21 @@ func oidOf(d connectors.Definition) int64 {
 }
 
 // shadowingQuery returns the relations of the schemas in $1 that have a namesake in the
-// corresponding schema of $2.
+// corresponding schema of $2. It adds those whose name in lower case could be taken for a relation in $3,
+// if they are in its schema or in one of $4.
 const shadowingQuery = `
 select json_build_object('schema', earlier, 'table', relname)::text
 from (select distinct earlier, c.relname from unnest($1::text[], $2::text[]) u(earlier, later)
 	join pg_namespace a on a.nspname = earlier join pg_class c on c.relnamespace = a.oid
 	join pg_namespace b on b.nspname = later join pg_class d on d.relnamespace = b.oid and d.relname = c.relname
-	where c.relkind in ('r', 'p', 'v', 'm', 'f', 'S') and d.relkind in ('r', 'p', 'v', 'm')) found
+	where c.relkind in ('r', 'p', 'v', 'm', 'f', 'S') and d.relkind in ('r', 'p', 'v', 'm')
+	union
+	select a.nspname, c.relname from pg_class d join pg_namespace b on b.oid = d.relnamespace
+	join pg_namespace a on a.nspname = lower(b.nspname)::name or a.nspname = any ($4::text[])
+	join pg_class c on c.relnamespace = a.oid and c.relname = lower(d.relname)::name
+	where d.oid = any ($3::bigint[]::oid[]) and c.oid <> all ($3::bigint[]::oid[])
+		and c.relkind in ('r', 'p', 'v', 'm', 'f', 'S')
+		and (d.relname <> lower(d.relname) or a.nspname = lower(b.nspname)::name and a.oid <> b.oid)) found
 order by earlier, relname`
 
 // maxPath bounds the schemas of one search path that are compared with each other.
@@ -227,8 +235,20 @@ func (l *definitionLister) shadowingRelations(ctx context.Context, listed []conn
 			}
 		}
 	}
-	if earlier == nil {
+	return queryJSON[connectors.TableName](ctx, l.db, shadowingQuery, earlier, later, l.mirrored, paths[0])
+}
+
+// userSchemas returns connectors.Defaults.UserSchemas.
+func (l *definitionLister) userSchemas(ctx context.Context, listed []connectors.Definition) (all []string, _ error) {
+	var owners []string
+	isUsed := false
+	for _, d := range listed {
+		owners = append(owners, d.Owner)
+		isUsed = isUsed || slices.Contains(d.Path, "$user")
+	}
+	if !isUsed {
 		return nil, nil
 	}
-	return queryJSON[connectors.TableName](ctx, l.db, shadowingQuery, earlier, later)
+	return queryJSON[string](ctx, l.db, `select to_json(nspname)::text from pg_namespace
+		where nspname = current_user or nspname = any ($1::text[]) order by nspname`, owners)
 }

@@ -40,5 +40,6 @@ type QueryTraits struct {
 	HasTop         bool              `json:"top,omitzero"`
 	HasTimeWindow  bool              `json:"time_window,omitzero"`
 	JSONCollations map[string]string `json:"json_collations,omitzero"` // as in Relation
+	Collation      string            `json:"collation,omitzero"`       // likewise
 	ImplicitClock  bool              `json:"implicit_clock,omitzero"`  // likewise
 }

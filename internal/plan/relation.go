@@ -45,6 +45,8 @@ type Relation struct {
 	IsDefaultZone bool `json:"is_default_zone,omitzero"`
 	// ImplicitClock is set for a client view whose now() advances by ImplicitClockStep.
 	ImplicitClock bool `json:"implicit_clock,omitzero"`
+	// Collation is the default collation of a materialized view's query, and so of the queries that read the view.
+	Collation string `json:"collation,omitempty"`
 	// JSONCollations is set for a materialized view, as in connectors.WithJSONCollations.
 	JSONCollations map[string]string `json:"json_collations,omitempty"`
 	// Stars has the captured tables that a view or a sink selects with *, or uses as whole rows. It maps the name

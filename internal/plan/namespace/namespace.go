@@ -279,12 +279,28 @@ func (c *Catalog) In(s Scope, schema, id plan.Identifier) (*Relation, error) {
 	found = prefer(found, func(r *Relation) bool { return !r.IsMirrored() })
 	switch {
 	case len(found) == 1:
+		if err := c.checkCase(found[0], schema.Name, id.Name); err != nil {
+			return nil, err
+		}
 		return found[0], nil
 	case len(found) > 1 && found[0].Target.Mirror != found[1].Target.Mirror:
 		return nil, sqlstate.DuplicateAlias.Errorf("several mirrors have a table %s: write %s.%[1]s or %[3]s.%[1]s",
 			schema.Name+"."+id.Name, found[0].Target.Mirror, found[1].Target.Mirror)
 	}
 	return nil, nil
+}
+
+// checkCase returns an error if a name is that of r in another case, and the database has a relation with
+// exactly that name.
+func (c *Catalog) checkCase(r *Relation, schema, name string) error {
+	for t := range c.shadowing {
+		isMeant := t.Name == name && (r.Name != name || (r.Schema != schema && t.Schema == schema))
+		if isMeant && t.Mirror == r.Target.Mirror && c.Find(t) == nil {
+			return sqlstate.UndefinedTable.Errorf("the database has a relation with exactly the name %s, which the job "+
+				`cannot read: add it to the tables of mirror %q, or write "%s"."%s"`, name, t.Mirror, r.Schema, r.Name)
+		}
+	}
+	return nil
 }
 
 // OnPath is In for a name without a schema, and one schema of the search path.

@@ -52,6 +52,9 @@ func (b *Binder) noteCollations(q *parser.Query) {
 			return nil
 		})
 	}
+	if catalog, ok := b.env.Catalog.(DatabaseCatalog); ok && b.collations == nil { // The query reads no table.
+		b.noteCollation(catalog.DatabaseCollation())
+	}
 }
 
 func qualifiedName(parts []parser.Ident) string {
@@ -68,8 +71,8 @@ func (b *Binder) noteCollation(name string) {
 	}
 }
 
-// defaultCollation returns the only default other than Sabot's, or "".
-func (b *Binder) defaultCollation() string {
+// DefaultCollation returns the only default other than Sabot's among the bound tables, or "".
+func (b *Binder) DefaultCollation() string {
 	others := slices.DeleteFunc(slices.Clone(b.collations), func(name string) bool { return name == "" })
 	if len(others) != 1 {
 		return ""
@@ -84,7 +87,7 @@ func lacksCollation(t arrow.DataType) bool {
 // withDefaultCollation gives a computed string the default collation. It leaves constants, which adapt
 // to other operands.
 func (b *Binder) withDefaultCollation(e plan.Expr) plan.Expr {
-	if b.defaultCollation() == "" || e.Op == plan.OpCol || len(e.Columns()) == 0 {
+	if b.DefaultCollation() == "" || e.Op == plan.OpCol || len(e.Columns()) == 0 {
 		return e
 	}
 	return b.collated(e)
@@ -101,7 +104,7 @@ func (b *Binder) collated(e plan.Expr) plan.Expr {
 // takesDefault reports whether e is a string without a collation, and reads none of another origin, such
 // as a file.
 func (b *Binder) takesDefault(e plan.Expr) bool {
-	if b.defaultCollation() == "" {
+	if b.DefaultCollation() == "" {
 		return false
 	}
 	// A row keeps its form, by which comparisons and casts recognize it.
@@ -115,7 +118,7 @@ func (b *Binder) takesDefault(e plan.Expr) bool {
 // inDefaultOrder applies the default collation to an operation that orders values without one: constants,
 // and the strings inside JSON.
 func (b *Binder) inDefaultOrder(at node, e plan.Expr) plan.Expr {
-	if b.defaultCollation() == "" {
+	if b.DefaultCollation() == "" {
 		return e
 	}
 	e.Args = slices.Clone(e.Args)
@@ -143,7 +146,7 @@ func (b *Binder) inDefaultOrder(at node, e plan.Expr) plan.Expr {
 
 // hasJSON reports whether the order of e depends on the default collation through JSON.
 func (b *Binder) hasJSON(e plan.Expr) bool {
-	return b.defaultCollation() != "" && types.Contains(b.typeOrNull(e), types.IsJSON)
+	return b.DefaultCollation() != "" && types.Contains(b.typeOrNull(e), types.IsJSON)
 }
 
 // jsonSortKey returns bytes that sort as a JSON value does in the default collation.
@@ -151,7 +154,7 @@ func (b *Binder) jsonSortKey(at node, e plan.Expr) plan.Expr {
 	if !b.canSort(e) {
 		b.refuseJSONOrder(at)
 	}
-	return plan.Call("jsonb_sort_key", e, b.defaultCollation())
+	return plan.Call("jsonb_sort_key", e, b.DefaultCollation())
 }
 
 // canSort reports whether ORDER BY accepts e.
@@ -160,18 +163,18 @@ func (b *Binder) canSort(e plan.Expr) bool {
 	if !b.hasJSON(e) {
 		return types.Orderable(t)
 	}
-	_, err := collation.Named(b.defaultCollation())
+	_, err := collation.Named(b.DefaultCollation())
 	return err == nil && types.IsJSON(t)
 }
 
 func (b *Binder) refuseJSONOrder(at node) {
 	b.fail(at, sqlstate.Unsupported, "this cannot order JSON in the database's collation %s: "+
-		"extract a string with ->>, or cast the value", b.defaultCollation())
+		"extract a string with ->>, or cast the value", b.DefaultCollation())
 }
 
 // collatedType gives the type of a column of UNION or VALUES the default collation, if no other can be meant.
 func (b *Binder) collatedType(t arrow.DataType) arrow.DataType {
-	if len(b.collations) != 1 || b.defaultCollation() == "" || !lacksCollation(t) {
+	if len(b.collations) != 1 || b.DefaultCollation() == "" || !lacksCollation(t) {
 		return t
 	}
 	return b.withCollation(t)
@@ -180,7 +183,7 @@ func (b *Binder) collatedType(t arrow.DataType) arrow.DataType {
 func (b *Binder) withCollation(t arrow.DataType) arrow.DataType {
 	return types.MapLeaves(t, func(leaf arrow.DataType) arrow.DataType {
 		if lacksCollation(leaf) {
-			return types.WithCollation(leaf, b.defaultCollation())
+			return types.WithCollation(leaf, b.DefaultCollation())
 		}
 		return leaf
 	})
@@ -188,7 +191,7 @@ func (b *Binder) withCollation(t arrow.DataType) arrow.DataType {
 
 // isDefaultCollation reports whether e is a cast that only adds the default collation.
 func (b *Binder) isDefaultCollation(e plan.Expr) bool {
-	if b.defaultCollation() == "" || e.Op != plan.OpCast || !lacksCollation(b.typeOrNull(e.Args[0])) {
+	if b.DefaultCollation() == "" || e.Op != plan.OpCast || !lacksCollation(b.typeOrNull(e.Args[0])) {
 		return false
 	}
 	return e.Type == types.ArrowName(b.withCollation(b.MustTypeOf(e.Args[0])))
@@ -242,7 +245,7 @@ func (b *Binder) withJSONCollation(e plan.Expr) plan.Expr {
 func (b *Binder) collationOfCall(args []plan.Expr) string {
 	var all []arrow.DataType
 	for _, arg := range args {
-		if arg.Op != "" && types.Collation(b.typeOrNull(arg)) != b.defaultCollation() { // The default yields to any other.
+		if arg.Op != "" && types.Collation(b.typeOrNull(arg)) != b.DefaultCollation() { // The default yields to any other.
 			all = append(all, b.typeOrNull(arg))
 		}
 	}
@@ -253,7 +256,7 @@ func (b *Binder) collationOfCall(args []plan.Expr) string {
 // function have in Postgres, wherever their values come from. It returns any other value as it is.
 func (b *Binder) inCollationOfCall(at node, v *invocation, e plan.Expr) plan.Expr {
 	t := b.typeOrNull(e)
-	own, want := types.Collation(t), cmp.Or(v.collation, b.defaultCollation())
+	own, want := types.Collation(t), cmp.Or(v.collation, b.DefaultCollation())
 	switch {
 	case v.External != nil, !types.IsText(t), own == want, own == "" && v.collation == "":
 		return e

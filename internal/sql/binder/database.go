@@ -23,6 +23,8 @@ type DatabaseCatalog interface {
 	DatabaseType(*parser.TypeName) (*parser.UserType, error)
 	// DatabaseOperators returns the operators and casts that the database would consider.
 	DatabaseOperators() []Operator
+	// DatabaseCollation returns the default collation, as in algebra.Table.
+	DatabaseCollation() string
 }
 
 // Origin identifies a definition in a mirrored database. It is zero for any other definition.

@@ -24,6 +24,7 @@ type Lookup struct {
 	schema         *arrow.Schema
 	key            []arrow.Field
 	modifiers      map[string]int32
+	collation      string
 	jsonCollations map[string]string
 	rows           int64 // of the view, when the plan was made
 
@@ -45,7 +46,7 @@ type Selection struct {
 // NewLookup returns a lookup in views that have the columns and the key of v.
 func NewLookup(v *view.Materialized) *Lookup {
 	return &Lookup{schema: v.Schema, key: v.Key, modifiers: v.TypeModifiers, jsonCollations: v.JSONCollations,
-		rows: v.Rows}
+		collation: v.Collation, rows: v.Rows}
 }
 
 // Table returns the lookup as a table, whose estimates are those for the current selection.
@@ -71,7 +72,7 @@ func (l *Lookup) Fits(v *view.Materialized) bool {
 	if max(l.rows, v.Rows) > factor*min(l.rows, v.Rows)+slack {
 		return false
 	}
-	return l.schema.Equal(v.Schema) && slices.EqualFunc(l.key, v.Key, arrow.Field.Equal) &&
+	return l.schema.Equal(v.Schema) && slices.EqualFunc(l.key, v.Key, arrow.Field.Equal) && l.collation == v.Collation &&
 		maps.Equal(l.modifiers, v.TypeModifiers) && maps.Equal(l.jsonCollations, v.JSONCollations)
 }
 

@@ -119,6 +119,7 @@ func (s source) table(rows int64) *algebra.Table {
 		Name:           s.view.Name,
 		Schema:         s.view.Schema,
 		TypeModifiers:  s.view.TypeModifiers,
+		Collation:      s.view.Collation,
 		JSONCollations: s.view.JSONCollations,
 		Rows:           float64(max(1, rows)),
 		WholeRows:      float64(s.view.Rows),

@@ -72,6 +72,7 @@ type snapshot struct {
 
 	pgCatalog     *pgcatalog.Catalog // nil until it is needed
 	firstJob      *published.Catalog // of the first relation that belongs to a job; may be nil
+	hasSought     bool               // definingJob has looked for a job to take its place
 	asJob         bool               // tables with connectors are sources that do not end
 	followsTables bool               // the query gets the changes of the session's tables
 }

@@ -156,17 +156,73 @@ func (s *snapshot) databasesOf(c *published.Catalog) sourcedb.Databases {
 		Read: read}
 }
 
+// definingJob returns the job whose database defines the functions, operators and collation of the statement, or
+// nil. That is the job of its first relation, or else the session's database.
+func (s *snapshot) definingJob() *published.Catalog {
+	if s.firstJob != nil || s.hasSought {
+		return s.firstJob
+	}
+	s.hasSought = true
+	// Health checks such as SELECT now() should not depend on the bucket without a reason.
+	if s.jobs.Bucket == nil || s.chosen.lacksMirror || !s.mayUseDefinitions() {
+		return nil
+	}
+	c, err := s.databaseCatalog(s.ctx) // If this fails, the built-in names still work.
+	s.restartIfOutdated()
+	s.chosen.lacksMirror = err == nil && c != nil && len(c.Plan.Mirrors) == 0
+	if c != nil && !s.chosen.lacksMirror {
+		s.firstJob = c
+	}
+	return s.firstJob
+}
+
+// mayUseDefinitions reports whether a statement that reads no job computes anything. It omits the queries of
+// drivers about the catalog, and a shell's work on its own tables and files.
+func (x *execution) mayUseDefinitions() bool {
+	_, isQuery := x.Tree.(*parser.Query)
+	var computes, readsCatalog, readsOwn bool
+	ctes := map[string]bool{}
+	_ = parser.Walk(x.Tree, func(node parser.Statement, _ int) error { // The visitor never fails.
+		switch n := node.(type) {
+		case *parser.Call, *parser.Cast, *parser.Operation:
+			computes = true
+		case *parser.Query:
+			for _, cte := range n.With {
+				ctes[cte.Name.Normalized()] = true
+			}
+		case *parser.FileRef:
+			readsOwn = true
+		case *parser.TableRef:
+			first := n.Name[0].Normalized()
+			readsOwn = readsOwn || !ctes[first]
+			readsCatalog = readsCatalog || strings.HasPrefix(first, "pg_") || first == "information_schema"
+		}
+		return nil
+	})
+	return computes && !readsCatalog && (x.IsRemote || (isQuery && !readsOwn))
+}
+
 // databases returns the functions and types that the statement can name. Their text may reveal any
 // table, so they need a grant for the whole job.
 func (s *snapshot) databases(mayOpen bool) sourcedb.Databases {
-	c := s.firstJob
+	c := s.definingJob()
 	if c == nil && mayOpen {
 		c, _ = s.databaseCatalog(s.ctx) // The binder reports an unknown name.
 	}
-	if c == nil || len(c.Plan.Mirrors) == 0 || !s.grants.Covers(c.Job) || s.adoptDefaults(s.ctx, c) != nil {
+	isUsable := c != nil && len(c.Plan.Mirrors) > 0 && s.grants.Covers(c.Job) && s.adoptDefaults(s.ctx, c) == nil
+	s.restartIfOutdated()
+	if !isUsable {
 		return sourcedb.Databases{}
 	}
 	return s.databasesOf(c)
+}
+
+// restartIfOutdated fails the binding, so that it starts over. Otherwise it could succeed with a built-in
+// function in place of the database's.
+func (s *snapshot) restartIfOutdated() {
+	if s.outdated {
+		panic(&parser.Error{Message: errOutdated.Error()})
+	}
 }
 
 // DatabaseFunctions implements binder.DatabaseCatalog.
@@ -189,10 +245,18 @@ func (s *snapshot) DatabaseType(name *parser.TypeName) (*parser.UserType, error)
 
 // DatabaseOperators implements binder.DatabaseCatalog.
 func (s *snapshot) DatabaseOperators() []binder.Operator {
-	if s.firstJob == nil {
+	if s.definingJob() == nil {
 		return nil
 	}
 	return s.databasesOf(s.firstJob).DatabaseOperators() // Unlike functions, they have no text that needs a grant.
+}
+
+// DatabaseCollation implements binder.DatabaseCatalog.
+func (s *snapshot) DatabaseCollation() string {
+	if s.definingJob() == nil {
+		return ""
+	}
+	return s.databasesOf(s.firstJob).DatabaseCollation()
 }
 
 // insideView is the binder.Catalog of a client's plain view, which sees its own edition of the names.
@@ -244,6 +308,9 @@ func (v insideView) DatabaseType(name *parser.TypeName) (*parser.UserType, error
 
 // DatabaseOperators implements binder.DatabaseCatalog.
 func (v insideView) DatabaseOperators() []binder.Operator { return v.own.DatabaseOperators() }
+
+// DatabaseCollation implements binder.DatabaseCatalog.
+func (v insideView) DatabaseCollation() string { return v.own.DatabaseCollation() }
 
 // describeDatabaseViews fills the cache of published.Catalog.DescribeView, oldest first, while other
 // statements can run. The caller holds the lock.

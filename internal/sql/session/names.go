@@ -26,6 +26,8 @@ type databaseChoice struct {
 	job       string // empty: none so far
 	hasProbed bool   // for a job that Session.Database names
 	hasListed bool   // the bucket, and has found jobs
+
+	lacksMirror bool // when a statement without tables last opened the job
 }
 
 // knownDatabase is like database, but returns "" rather than list the bucket.

@@ -1,6 +1,7 @@
 package sourcedb
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -90,4 +91,16 @@ func (d Databases) DatabaseOperators() (all []binder.Operator) {
 		all = append(all, d.scopeIn(m).DatabaseOperators()...)
 	}
 	return all
+}
+
+// DatabaseCollation implements binder.DatabaseCatalog. If the databases disagree, it is Sabot's default.
+func (d Databases) DatabaseCollation() (agreed string) {
+	for _, m := range d.Mirrors {
+		own := d.scopeIn(m).DatabaseCollation()
+		if own != "" && agreed != "" && own != agreed {
+			return ""
+		}
+		agreed = cmp.Or(agreed, own)
+	}
+	return agreed
 }

@@ -167,6 +167,16 @@ func parseChecked[T parser.Statement](s scope, d plan.MirrorDefinition) (T, erro
 	return tree, err
 }
 
+// DatabaseCollation implements binder.DatabaseCatalog.
+func (s scope) DatabaseCollation() string {
+	for _, t := range s.mirror.Tables {
+		if t.Collation != "" {
+			return t.Collation
+		}
+	}
+	return ""
+}
+
 // File implements binder.Catalog.
 func (scope) File(*parser.FileRef) (*algebra.Table, error) {
 	return nil, problem(sqlstate.InsufficientPrivilege, "permission denied: it names a file")
@@ -290,6 +300,11 @@ func (s scope) function(d plan.MirrorDefinition) *binder.Function {
 	if f.Problem == nil && d.Path != nil && !d.IsBound && callsInDefault(f.CreateFunction) {
 		// The default runs under the path of the caller, but is bound with the body.
 		f.Problem = problem(sqlstate.Unsupported, "it sets its search path, and a default calls another function")
+	}
+	if f.Problem == nil && slices.Contains(d.Path, "$user") && len(s.mirror.UserSchemas) > 0 {
+		f.Problem = problem(sqlstate.Unsupported, `its search path has "$user", which means the schema %s for one `+
+			"caller but not for another", s.mirror.UserSchemas[0])
+		f.Origin.Remedy = "Name the schemas in its search path instead"
 	}
 	if f.Problem == nil && f.Language == parser.LanguageSQL {
 		return f

@@ -36,7 +36,7 @@ func newTwins(t *testing.T, server *servertest.Postgres, setup string) *twins {
 		insert into users values (1, 'Ann', 'swordfish'), (2, 'Bob', 'swordfish');` + setup)
 	// Without discoveries, only a reader or a start can notice a migration.
 	r.mirror = "create mirror db from (" + r.source() + `)
-		with (exclude = array['*.*.password', 'oracle.*'], discover_every = '1h');`
+		with (exclude = array['*.*.password', 'oracle.*', 'public."hidden"'], discover_every = '1h');`
 	r.define(t, func() string { return r.mirror })
 	r.more = "set client_views = true; create materialized view script as select count(*) from users;"
 	r.run()
@@ -220,9 +220,13 @@ func TestDefaultCollationOfAMirror(t *testing.T) {
 		create function label(k int) returns text language plpgsql
 			as $$ begin if k = 1 then return 'a'; end if; return 'B'; end $$`)
 	r.define(t, func() string { return "create mirror db from (" + r.source() + ");" })
-	r.runWith("first as select min(label(id)) from t", "stored as table t")
-	r.expect("table meters.first", "a")
-	r.expect("select min(case id when 1 then 'a' else 'B' end) from public.t", "a")
+	const least, constant = "select min(case id when 1 then 'a' else 'B' end) from ", "(values (1), (2)) v(id)"
+	r.runWith("first as select min(label(id)) from t", "stored as table t", "second as "+least+"stored",
+		"third as "+least+constant)
+	for _, query := range []string{"table meters.first", "table meters.second", "table meters.third",
+		least + "public.t", least + "meters.stored", least + constant} {
+		r.expect(query, "a")
+	}
 }
 
 // Nothing but the fresh read makes the job list the database, and each read must be right at once.

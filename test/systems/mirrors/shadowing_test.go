@@ -47,10 +47,14 @@ func testShadowedNames(t *testing.T, server *servertest.Postgres) {
 		create function through_view() returns int language sql set search_path = other as 'table public.limited';
 		create function by_default(n int = first_limit()) returns int language sql set search_path = other as 'select n';
 		create function lower(int) returns text return 'own';
+		create function of_user() returns int language sql set search_path = "$user", public as 'select 7';
+		create table hidden (id int primary key); create table "Hidden" (id int primary key);
+		create table "Shown" (id int primary key); insert into "Shown" values (3);
 		create function own_upper() returns text language sql set search_path = public, pg_catalog as $$ select upper('a') $$;
 		create function upper(text) returns text return 'own';
 		create function year(date) returns int return 0;
-		create domain email as text; create function initcap(email) returns text return 'own'`)
+		create domain email as text; create function initcap(email) returns text return 'own';
+		create schema authorization current_user`)
 	r.connectServer()
 	r.start()
 	for query, phrase := range map[string]string{
@@ -61,6 +65,11 @@ func testShadowedNames(t *testing.T, server *servertest.Postgres) {
 		"select to_json(s) from (select 'new'::stage from users) s":            "cast (public.stage AS json) cannot be used",
 		"select row_to_json(o) from (select id from users) o":                  "write it with its schema",
 		"select ('{}'::jsonb).size from users":                                 "may mean a key or the database's function public.size",
+		"select of_user()":                                                     `its search path has "$user", which means the schema`,
+		"table public.hidden":                                                  `or write "public"."Hidden"`,
+		"table hidden":                                                         `or write "public"."Hidden"`,
+		"select month(date '2026-03-04')":                                      "its owner seller owns no mirrored table",
+		"select 1 || 'a'::text":                                                "operator public.||(integer, text) cannot be used",
 		"select by_default()":                                                  "a default calls another function",
 		"select id || name from users":                                         "operator public.||(integer, text) cannot be used",
 		"select array[id] && array[1] from users":                              "operator public.&&(integer[], integer[]) cannot be used",
@@ -80,6 +89,9 @@ func testShadowedNames(t *testing.T, server *servertest.Postgres) {
 		"select title('new'), joined(id, name), id operator(pg_catalog.||) name, name || name from only users",
 		"select public.initcap(name), pg_catalog.initcap(name), lower(name), lower(id), upper(name), own_upper() from users",
 		"select count(*) from events",
+		`select count(*) from "public"."Hidden"`,
+		"select lower(1), year(current_date)",
+		"with days(d) as (values (current_date)) select year(d) from days",
 		"select u, n from users, unnest(array[date '2026-03-04']) u, unnest(array[1, 2]) n",
 		"select through_view(), first_limit()",
 		"select is_over(cents) from orders",
@@ -89,12 +101,13 @@ func testShadowedNames(t *testing.T, server *servertest.Postgres) {
 		r.expect(query, r.oracle(query))
 	}
 	r.expect("select pg_catalog.month(at) from orders limit 1", "3")
+	r.expect("table shown", "3")
 
 	// Sabot's function must not take over from a dropped one.
 	r.create("select year(at::date) from orders", "select length(concat(limited)) from limited")
 	r.awaitEqual()
 	r.job.Kill()
-	r.from.Exec(`drop function year cascade; create or replace view limited as select first_limit(), 2 as second;
+	r.from.Exec(`drop function year cascade; create or replace view public.limited as select first_limit(), 2 as second;
 		do $$ begin execute format('alter database %I set search_path = oracle, public', current_database()); end $$`)
 	r.start()
 	r.connectServer()
