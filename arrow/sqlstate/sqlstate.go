@@ -58,6 +58,7 @@ const (
 	InvalidEscape        Code = "22025"
 	InvalidEncoding      Code = "22021"
 	InvalidText          Code = "22P02"
+	Untranslatable       Code = "22P05"
 	InvalidTime          Code = "22007"
 	TimeOverflow         Code = "22008"
 	InvalidRegexp        Code = "2201B"

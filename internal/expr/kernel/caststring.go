@@ -6,6 +6,9 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"unicode"
+	"unicode/utf16"
+	"unicode/utf8"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
@@ -35,14 +38,19 @@ func (o *parseString) eval(f *frame) *result {
 		if out.IsNull(i) {
 			continue
 		}
-		v, ok := types.Parse(o.to, a.str(i))
-		if !ok && out.Layout == types.Bool {
-			v, ok = parseBoolWord(a.str(i))
-		} else if !ok {
-			v, ok = parseRounded(o.to, a.str(i))
+		s := a.str(i)
+		v, ok := types.Parse(o.to, s)
+		switch {
+		case ok && out.Layout == types.Float:
+			ok = isFloatInput(s, v.Float)
+		case ok:
+		case out.Layout == types.Bool:
+			v, ok = parseBoolWord(s)
+		default:
+			v, ok = parseRounded(o.to, s)
 		}
-		if !ok {
-			f.fail(i, invalidInput(a.str(i), o.to))
+		if !ok || hasStraySpace(o.to, s) {
+			f.fail(i, invalidInput(s, o.to))
 		}
 		switch out.Layout {
 		case types.Bool:
@@ -56,6 +64,81 @@ func (o *parseString) eval(f *frame) *result {
 		}
 	}
 	return out
+}
+
+// The decoders of formats share types.Parse with casts, and are more lenient than the input functions of Postgres.
+// The following functions find the strings that only a cast must reject.
+
+// asciiSpace has the characters that Postgres ignores around most values.
+const asciiSpace = " \t\n\v\f\r"
+
+// hasStraySpace reports whether s begins or ends with white space that Postgres does not allow for type t.
+func hasStraySpace(t arrow.DataType, s string) bool {
+	isGraphic := func(c byte) bool { return c > ' ' && c < utf8.RuneSelf }
+	switch {
+	case s == "" || (isGraphic(s[0]) && isGraphic(s[len(s)-1])):
+		return false
+	case types.Is(t, types.UUID), types.IsNetwork(t):
+		return strings.TrimSpace(s) != s
+	case types.IsText(t), types.IsEnum(t), types.IsOpaque(t): // The space is part of the value.
+		return false
+	}
+	return strings.TrimSpace(s) != strings.Trim(s, asciiSpace)
+}
+
+// hasUnicodeSpace reports whether s contains white space outside of ASCII, which no date or range may.
+func hasUnicodeSpace(s string) bool {
+	for _, c := range s {
+		if c >= utf8.RuneSelf && unicode.IsSpace(c) {
+			return true
+		}
+	}
+	return false
+}
+
+// isFloatInput reports whether Postgres accepts a string that Go has parsed as x. It rejects underscores, and a
+// number that underflows to zero.
+func isFloatInput(s string, x float64) bool {
+	if x != 0 {
+		return strings.IndexByte(s, '_') < 0
+	}
+	exponent := strings.TrimLeft(s, asciiSpace+"+-0.xX")
+	exponentMarks := "eE"
+	if strings.ContainsAny(s, "xX") {
+		exponentMarks = "pP"
+	}
+	return exponent == "" || (strings.Contains(exponentMarks, exponent[:1]) && !strings.Contains(exponent, "_"))
+}
+
+// checkJSONBEscapes returns an error if JSON text has an escape that denotes no character of a string in Postgres.
+func checkJSONBEscapes(s string) error {
+	codeAt := func(s string) rune {
+		if len(s) < len(`\u0000`) || !strings.HasPrefix(s, `\u`) {
+			return -1
+		}
+		code, err := strconv.ParseUint(s[2:6], 16, 16)
+		if err != nil {
+			return -1
+		}
+		return rune(code)
+	}
+	for {
+		at := strings.IndexByte(s, '\\')
+		if at < 0 || at+1 == len(s) {
+			return nil
+		}
+		switch code := codeAt(s[at:]); {
+		case code == 0:
+			return sqlstate.Untranslatable.Errorf(`jsonb cannot contain \u0000: remove it with replace, or cast to json`)
+		case !utf16.IsSurrogate(code):
+			s = s[at+2:]
+		case utf16.DecodeRune(code, codeAt(s[at+6:])) == unicode.ReplacementChar:
+			return sqlstate.InvalidText.Errorf("jsonb cannot contain %s, which is half of a surrogate pair: remove it "+
+				"with replace, or cast to json", s[at:at+6])
+		default:
+			s = s[at+12:]
+		}
+	}
 }
 
 // parseRounded accepts values that are too precise for t. Unlike a decoder, an explicit cast may

@@ -54,9 +54,10 @@ func parseExtended(n node, u arrow.DataType) node {
 	if types.IsBigNumeric(u) {
 		parsed = types.Numeric
 	}
+	isRange := types.IsRange(u)
 	n = bytesFunc(func(r *rowCall) error {
 		v, ok := types.Parse(parsed, r.str(0))
-		if !ok {
+		if !ok || hasStraySpace(u, r.str(0)) || (isRange && hasUnicodeSpace(r.str(0))) {
 			return sqlstate.InvalidText.Errorf("%.40q is not a valid %.200s", r.str(0), types.Name(u))
 		}
 		r.dst = append(r.dst, v.Bytes...)

@@ -14,7 +14,7 @@ import (
 
 // decimalLiteral compiles a number with the precision and the scale in which it is written.
 func decimalLiteral(digits string) (node, arrow.DataType, error) {
-	x, ok := numeric.Parse(strings.TrimSpace(digits))
+	x, ok := numeric.Parse(strings.Trim(digits, asciiSpace))
 	if !ok {
 		return nil, nil, sqlstate.InvalidText.Errorf("%.40q is not a valid number", digits)
 	}

@@ -45,7 +45,7 @@ var (
 // distinguishes a well-formed value that is out of range.
 func invalidInput(s string, t arrow.DataType) error {
 	code := sqlstate.InvalidText
-	_, isNumber := numeric.Parse(strings.TrimSpace(s))
+	_, isNumber := numeric.Parse(strings.Trim(s, asciiSpace))
 	switch {
 	case isTemporal(t) && isoFields.MatchString(s):
 		code = sqlstate.TimeOverflow

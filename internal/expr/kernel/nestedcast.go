@@ -37,6 +37,10 @@ func castComposite(n node, t, u arrow.DataType) (out node, err error) {
 		out, err = asJSONText(n, t), checkTransparent(t)
 	case types.IsJSONText(t) && u.ID() == arrow.STRING:
 		out = &typedConstant{n}
+	case types.IsJSON(u) && (types.IsString(t) || types.IsJSONText(t)):
+		out = jsonFunc(func(dst []byte, r *rowCall) ([]byte, error) {
+			return append(dst, r.str(0)...), checkJSONBEscapes(r.str(0))
+		}, n)
 	case types.IsJSON(u):
 		out, err = asJSON(n, t), checkTransparent(t)
 	case types.IsJSON(t):

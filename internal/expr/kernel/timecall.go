@@ -130,9 +130,11 @@ func parseTemporalValue(t arrow.DataType, s string) (v types.Value, ok bool) {
 		v, ok = types.Parse(t, s)
 	}
 	switch {
+	case ok && !types.IsInterval(t) && !hasStraySpace(t, s):
+	case hasUnicodeSpace(s):
+		return v, false
 	case types.IsInterval(t):
 		return v, ok
-	case ok:
 	case isTimeOfDay(t) && strings.EqualFold(strings.TrimSpace(s), "allballs"): // military slang for 00:00:00
 		return types.Value{}, true
 	case isTimeOfDay(t):
@@ -163,11 +165,14 @@ var endOfDay = regexp.MustCompile(`[ T](24:00(:00)?|23:59:60)\b`)
 // parseTimestampIn parses an instant with a default zone. If that is nil, it returns the local
 // time.
 func parseTimestampIn(s string, absent *calendar.Zone) (int64, bool) {
-	s = strings.TrimSpace(s)
+	s = strings.Trim(s, asciiSpace)
 	if t, ok := types.ParseInfinity(s, types.InfiniteTime); ok { // ParseLenient would search for a zone of this name.
 		return t, true
 	}
 	t, zone, ok := calendar.ParseTimestampIn(s, absent)
+	if !ok && hasUnicodeSpace(s) {
+		return 0, false
+	}
 	if !ok {
 		t, zone, ok = calendar.ParseLenient(s, absent)
 	}

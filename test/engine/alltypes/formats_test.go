@@ -196,7 +196,13 @@ func testParsersAgree(t *testing.T, d *types.Descriptor) {
 			}
 		}
 		for reader, value := range got {
-			if value != want {
+			// Like PostgreSQL, a cast rejects underscores in a float, and an underflow.
+			isStricter := d.Layout == types.Float && (s == "1_000" || (s == "5e-324" && want == "0"))
+			if reader == "cast" && isStricter {
+				if value != rejected {
+					t.Errorf("a cast reads %q as %s, want an error", s, value)
+				}
+			} else if value != want {
 				t.Errorf("%s reads %q as %s, want %s", reader, s, value, want)
 			}
 		}
