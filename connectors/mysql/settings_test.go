@@ -8,10 +8,10 @@ import (
 	"testing"
 
 	"github.com/sabot-stream/sabot/connectors/mysql"
+	"github.com/sabot-stream/sabot/internal/testutil/mysqltest"
 )
 
 func TestEverySettingIsClassified(t *testing.T) {
-	db := mySQL.Borrow(t).Database(t)
 	text, err := os.ReadFile("testdata/settings.txt")
 	if err != nil {
 		t.Fatal(err)
@@ -22,15 +22,18 @@ func TestEverySettingIsClassified(t *testing.T) {
 			patterns = append(patterns, strings.Fields(line)...)
 		}
 	}
-	for _, name := range db.Rows("select variable_name from performance_schema.session_variables") {
-		matches := func(pattern string) bool {
-			ok, _ := path.Match(pattern, name)
-			return ok
+	onBothKinds(t, func(t *testing.T, kind *mysqltest.Shared) {
+		for _, row := range kind.Borrow(t).Database(t).Rows("show session variables") {
+			name, _, _ := strings.Cut(row, ",")
+			matches := func(pattern string) bool {
+				ok, _ := path.Match(pattern, name)
+				return ok
+			}
+			if !slices.ContainsFunc(patterns, matches) {
+				t.Errorf("testdata/settings.txt does not say whether %s can change a value", name)
+			}
 		}
-		if !slices.ContainsFunc(patterns, matches) {
-			t.Errorf("testdata/settings.txt does not say whether %s can change a value", name)
-		}
-	}
+	})
 }
 
 func TestDefaultTimeZone(t *testing.T) {
