@@ -153,6 +153,7 @@ func fieldsOf(e Expr) []Expr {
 // UserType is the definition of an enum or a domain.
 type UserType struct {
 	Type arrow.DataType // for a domain, that of its base
+	ID   string         // identifies a type of a mirrored database; empty for any other
 
 	name    string
 	base    *TypeName // nil for an enum

@@ -169,7 +169,7 @@ func (b *Binder) copyOf(r Relation) Relation {
 
 // scan reads a table.
 func (b *Binder) scan(t *algebra.Table, name string, alias parser.Alias) source {
-	n, names := b.Scan(t), table{name: name, scanned: t}
+	n, names := b.Scan(t), table{name: name, scanned: t, relation: name}
 	b.noteCollation(t.Collation)
 	for _, e := range n.Exprs {
 		b.eventTimes[e.Name] = t.EventTime != "" && e.Column == t.EventTime

@@ -5,9 +5,12 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/apache/arrow-go/v18/arrow"
+
 	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/internal/parser"
 	"github.com/sabot-stream/sabot/internal/plan"
+	"github.com/sabot-stream/sabot/internal/sql/algebra"
 	"github.com/sabot-stream/sabot/internal/sql/pgcatalog"
 )
 
@@ -27,6 +30,13 @@ type Operator struct {
 	// These flags say where a cast makes a difference: for ::, for arguments, and within the built-in
 	// functions that look up a cast as they run.
 	IsExplicit, IsImplicit, IsInternal bool
+	// IsFromEnum means that the source of a cast is an enum or an array of one, and so not a row.
+	IsFromEnum bool
+}
+
+// converts reports whether a cast may apply to a value of a type.
+func (o Operator) converts(from string) bool {
+	return from == o.Operands[0] || (!o.IsFromEnum && pgcatalog.IsSameType(from, o.Operands[0]))
 }
 
 // rivals holds the operators and casts that apply to the expressions of a block.
@@ -95,7 +105,7 @@ func (r *rivals) explicitCast(from, to string) *Operator {
 		}
 		source, target := o.Operands[0], o.Operands[1]
 		isForElements := from == "_"+source && to == "_"+target
-		if isForElements || (pgcatalog.IsSameType(from, source) && to == target) {
+		if isForElements || (o.converts(from) && to == target) {
 			return &r.operators[i]
 		}
 	}
@@ -185,7 +195,12 @@ func isArray(typeName string) bool { return strings.HasPrefix(typeName, "_") }
 func (r *rivals) internalCast(args pgcatalog.Signature, to string) *Operator {
 	for i, o := range r.operators {
 		for _, arg := range args {
-			if o.IsInternal && o.Operands[1] == to && pgcatalog.IsSameType(strings.TrimPrefix(arg, "_"), o.Operands[0]) {
+			if !o.IsInternal || o.Operands[1] != to {
+				continue
+			}
+			// The casts to json also apply to the fields of a row, whereas its text comes from output functions.
+			element := strings.TrimPrefix(arg, "_")
+			if o.converts(element) || (to == "json" && pgcatalog.IsSameType(element, o.Operands[0])) {
 				return &r.operators[i]
 			}
 		}
@@ -260,6 +275,8 @@ func (k *block) yieldsToBuiltIn(v *invocation, c *parser.Call, values []plan.Exp
 	}
 	own, hasDomain := k.parametersOf(v.Function, len(args))
 	switch cost := own.Cost(args); {
+	case (hasDomain || takesRowOfTable(own, args)) && k.matchesExactly(v, c):
+		return false
 	case cost < least && takesRowOfTable(own, args): // The argument may be the row of another table.
 	case cost != least:
 		return least < cost
@@ -270,6 +287,74 @@ func (k *block) yieldsToBuiltIn(v *invocation, c *parser.Call, values []plan.Exp
 	k.fail(c, sqlstate.AmbiguousFunction, "%s may mean the database's %s or a built-in function: write it with its "+
 		"schema, which is pg_catalog for the built-in one", c.Name, v.Origin.Object)
 	return false
+}
+
+// matchesExactly reports whether the text of a call proves that each argument has the very type of its
+// parameter. Postgres then considers no other function. A column proves nothing, because it may have a domain.
+func (k *block) matchesExactly(v *invocation, c *parser.Call) bool {
+	if v.Catalog == nil || v.args == nil || v.Variadic || c.Named != nil || len(c.Args) == 0 {
+		return false
+	}
+	for i, arg := range c.Args {
+		var given string
+		switch arg := arg.(type) {
+		case *parser.Cast:
+			given = k.identityOf(arg.Type)
+		case *parser.Literal:
+			given = k.postgresType(v.args[i])
+		}
+		if !k.declares(v.Function, v.Parameters[i].Type, given, k.tableOfRow(arg, v.args[i])) {
+			return false
+		}
+	}
+	return true
+}
+
+// declares reports whether a type in the text of f has some identity, or else is the row type of a table.
+func (b *Binder) declares(f *Function, name *parser.TypeName, identity string, t *table) bool {
+	defer b.inCatalogOf(f)()
+	if t == nil {
+		return identity != "" && identity == b.identityOf(name)
+	}
+	if name.Written != t.relation || name.Schema == "" { // Looking up another table could start its copy.
+		return false
+	}
+	entry, err := f.Catalog.Relation([]parser.Ident{
+		{Identifier: plan.Identifier{Name: name.Schema, Quoted: true}},
+		{Identifier: plan.Identifier{Name: name.Written, Quoted: true}},
+	})
+	return err == nil && entry.Table != nil && entry.Table.Name == t.scanned.Name && entry.Table.ID == t.scanned.ID
+}
+
+// tableOfRow returns the table of the catalog whose whole row an argument is, or nil.
+func (k *block) tableOfRow(arg parser.Expr, value plan.Expr) *table {
+	if star, ok := arg.(*parser.Star); ok {
+		arg = star.Of
+	}
+	if t := k.tableNamed(arg); t != nil && t.scanned != nil && algebra.Equal(value, wholeRow(t)) {
+		return t
+	}
+	return nil
+}
+
+// identityOf returns a string that is equal only for the names of one type. Unlike a pgcatalog.Signature, it
+// tells a domain from its base type. It is empty if that is not possible.
+func (b *Binder) identityOf(name *parser.TypeName) string {
+	if b.hasDomain(name) {
+		if domain := cmp.Or(b.withSourceTypes(name), name).Defined; domain != nil {
+			return domain.ID
+		}
+		return ""
+	}
+	if t := b.declaredType(name); t != nil && t.ID() != arrow.STRUCT {
+		return pgcatalog.TypeName(t)
+	}
+	return ""
+}
+
+// hasDomain reports whether a type is a domain, or contains one.
+func (b *Binder) hasDomain(name *parser.TypeName) bool {
+	return slices.ContainsFunc(parser.UserTypesIn(cmp.Or(b.withSourceTypes(name), name)), (*parser.UserType).IsDomain)
 }
 
 // takesRowOfTable reports whether a row is passed to a parameter with the type of a user.
@@ -287,8 +372,7 @@ func (b *Binder) parametersOf(f *Function, n int) (all pgcatalog.Signature, hasD
 	defer b.inCatalogOf(f)()
 	for i := range n {
 		declared := f.Parameters[min(i, len(f.Parameters)-1)].Type
-		resolved := cmp.Or(b.withSourceTypes(declared), declared)
-		hasDomain = hasDomain || slices.ContainsFunc(parser.UserTypesIn(resolved), (*parser.UserType).IsDomain)
+		hasDomain = hasDomain || b.hasDomain(declared)
 		name := cmp.Or(declared.Schema, "public") + "." + declared.Name // such as the row of a table
 		if t := b.declaredType(declared); t != nil {
 			name = pgcatalog.TypeName(t)

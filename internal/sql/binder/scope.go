@@ -34,8 +34,9 @@ type table struct {
 	present string   // a column that is null where an outer join has padded the row; empty: none
 	scalar  bool     // it is a function with one column, which the name of the table also denotes
 
-	scanned *algebra.Table // nil unless it is a table of the catalog
-	fields  []Output       // of its whole row; nil: columns
+	scanned  *algebra.Table // nil unless it is a table of the catalog
+	relation string         // the name of that table, whatever its alias
+	fields   []Output       // of its whole row; nil: columns
 
 	omitsColumns bool // as in View
 }

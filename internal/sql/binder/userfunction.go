@@ -52,13 +52,21 @@ func (k *block) resolveCall(c *parser.Call) (best *invocation) {
 	}
 	args := k.exprs(c.Args)
 	least, isTied := noCast, false
+	var exact []*invocation
 	for _, f := range overloads {
 		v := &invocation{Function: f, at: c, args: k.arrange(f, c, args)}
-		if cost := k.costOf(v); cost < least {
+		cost := k.costOf(v)
+		if cost < least {
 			best, least, isTied = v, cost, false
 		} else if cost == least {
 			isTied = true
 		}
+		if len(overloads) > 1 && cost < noCast && k.matchesExactly(v, c) {
+			exact = append(exact, v)
+		}
+	}
+	if isTied && len(exact) == 1 {
+		best, isTied = exact[0], false
 	}
 	_, isAggregate := aggfunc.Lookup(c.Name)
 	_, err := k.TypeOf(plan.Expr{Op: plan.OpCall, Func: c.Name, Args: args})

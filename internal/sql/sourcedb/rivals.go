@@ -2,6 +2,7 @@ package sourcedb
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/connectors"
@@ -66,6 +67,7 @@ func (s scope) DatabaseOperators() (all []binder.Operator) {
 		o := binder.Operator{Operands: d.Operands, Origin: originOf(d)}
 		o.Problem = problem(sqlstate.Unsupported, "%s", d.Problem)
 		o.IsInternal = d.Kind == connectors.CastDefinition && !d.IsTextual
+		o.IsFromEnum = d.Kind == connectors.CastDefinition && s.isEnum(strings.TrimPrefix(d.Operands[0], "_"))
 		switch {
 		case d.Kind == connectors.CastDefinition && s.within.IsBound:
 			// The database has written out the implicit casts. This one may be newer than the definition.
@@ -83,6 +85,13 @@ func (s scope) DatabaseOperators() (all []binder.Operator) {
 		all = append(all, o)
 	}
 	return all
+}
+
+// isEnum reports whether a qualified name denotes a listed enum.
+func (s scope) isEnum(name string) bool {
+	return slices.ContainsFunc(s.mirror.Definitions, func(d plan.MirrorDefinition) bool {
+		return d.Kind == connectors.EnumDefinition && d.Schema+"."+d.Name == name
+	})
 }
 
 // precedesBuiltIns reports whether the search path names pg_catalog after a schema. Otherwise, it comes first.

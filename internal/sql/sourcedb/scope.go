@@ -191,7 +191,11 @@ func (scope) UseSink(*parser.SinkRef) error {
 // than the statement are separate.
 func (s scope) find(schema string, equal func(a, b string) bool, name string, kinds ...connectors.DefinitionKind) (
 	known, newer []plan.MirrorDefinition) {
-	for _, schema := range s.schemas(schema) {
+	schemas := s.schemas(schema)
+	for i, schema := range schemas {
+		if slices.Contains(schemas[:i], schema) { // For example, an aggregate's path has the schema of each function.
+			continue
+		}
 		for _, d := range s.mirror.Definitions {
 			wasIn, was := d.Formerly.In(s.edition, d.Schema, d.Name)
 			switch {
@@ -340,6 +344,7 @@ func (s scope) userType(name *parser.TypeName, budget *int) (*parser.UserType, e
 	if err != nil {
 		return nil, originOf(found[0]).Explain(err)
 	}
+	t.ID = found[0].ID
 	return t, nil
 }
 

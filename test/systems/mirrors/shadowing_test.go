@@ -54,6 +54,14 @@ func testShadowedNames(t *testing.T, server *servertest.Postgres) {
 		create function upper(text) returns text return 'own';
 		create function year(date) returns int return 0;
 		create domain email as text; create function initcap(email) returns text return 'own';
+		create domain other.email as text;
+		create function kind(text) returns text return 'text'; create function kind(email) returns text return 'email';
+		create function kind(users) returns text return 'user'; create function kind(limits) returns text return 'limit';
+		create function kind(other.limits) returns text return 'other';
+		create function quote_nullable(users) returns text return 'own';
+		create view kinds as select kind(u), kind(l) as of_limit from users u, limits l;
+		create function plus(a int, b int) returns int return coalesce(a, 7) + b;
+		create aggregate total(int) (sfunc = plus, stype = int, finalfunc = lower);
 		create schema authorization current_user`)
 	r.connectServer()
 	r.start()
@@ -79,6 +87,8 @@ func testShadowedNames(t *testing.T, server *servertest.Postgres) {
 		"select count(*) from only events":                                     "ONLY is not supported",
 		"select first_user()":                                                  "it reads oracle.users, which is not among the tables",
 		"select year(at) from orders":                                          "there is no function year(",
+		"select kind(name) from users":                                         "several functions",
+		"select kind(name::other.email) from users":                            "several functions",
 		"select initcap(name) from users":                                      "write it with its schema",
 		"select g from orders, generate_series(at::date, at::date, '1 day') g": "PL/pgSQL",
 	} {
@@ -88,6 +98,12 @@ func testShadowedNames(t *testing.T, server *servertest.Postgres) {
 	for _, query := range []string{
 		"select title('new'), joined(id, name), id operator(pg_catalog.||) name, name || name from only users",
 		"select public.initcap(name), pg_catalog.initcap(name), lower(name), lower(id), upper(name), own_upper() from users",
+		"select kind(name::email), kind(name::text), initcap(name::email), kind(users) from users",
+		"select kind(a), kind(b.*) from limits a, other.limits b",
+		"table kinds",
+		"select quote_nullable(u) from users u",
+		"select md5(l::text), md5(quote_literal(l)) from limits l",
+		"select total(id) from users",
 		"select count(*) from events",
 		`select count(*) from "public"."Hidden"`,
 		"select lower(1), year(current_date)",
