@@ -24,6 +24,7 @@ type CreateFunction struct {
 	ReturnsSet bool
 
 	Language          Language
+	IsPLpgSQL         bool // the Language is SQL, but names and results follow the rules of PL/pgSQL
 	Strict, Immutable bool
 	ParseJSON         bool // TRANSFORM FOR TYPE jsonb
 	Options           []Option
@@ -220,7 +221,8 @@ func (p *parser) applyLanguage(f *CreateFunction, language, body token) {
 		require(hasBody != (f.Query != nil), "the function needs one body: RETURN and an expression, or AS $$ a query $$")
 		require(f.Options == nil, "a function in SQL takes no options: add LANGUAGE python or LANGUAGE http")
 		if hasBody {
-			f.Query = p.inside(body).quotedBody(name == "plpgsql")
+			f.IsPLpgSQL = name == "plpgsql"
+			f.Query = p.inside(body).quotedBody(f.IsPLpgSQL)
 		}
 	case "python", "plpython3u":
 		hasHandler := slices.ContainsFunc(f.Options, func(o Option) bool { return strings.EqualFold(o.Name, "handler") })

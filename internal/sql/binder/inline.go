@@ -37,7 +37,7 @@ func (k *block) invoke(v invocation) plan.Expr {
 	var result plan.Expr
 	k.inBody(v, isQuery, func(body *block, v *invocation) {
 		if e := v.plainBody(k.Binder); e != nil {
-			result = body.asResult(e, body.expr(e), v.Returns)
+			result = body.asResult(e, body.expr(e), v)
 		} else if v.External != nil {
 			result = body.as(body.callExternal(v), v.Returns)
 		} else {
@@ -49,8 +49,9 @@ func (k *block) invoke(v invocation) plan.Expr {
 		}
 		// A body may read a parameter in several branches, each of which would make its own call. After this
 		// test, which is always true, they share one answer.
-		for _, arg := range v.args {
-			if v.External == nil && arg.CallsExternal() {
+		// The test also checks the domain of a parameter that PL/pgSQL does not read.
+		for i, arg := range v.args {
+			if (v.External == nil && arg.CallsExternal()) || (v.IsPLpgSQL && body.hasDomain(v.Parameters[i].Type)) {
 				result = k.sameType(result, plan.If(arg.IsNull().IsNotNull(), result, nil))
 			}
 		}
@@ -111,13 +112,16 @@ func (k *block) inBody(v invocation, asColumns bool, bind func(*block, *invocati
 	}
 }
 
-// asResult is like as, but refuses a value that Postgres would not convert in an assignment.
-func (k *block) asResult(at node, e plan.Expr, name *parser.TypeName) plan.Expr {
-	from, to := k.MustTypeOf(e), k.declaredType(name)
+// asResult converts the value of a plain body. It refuses one that Postgres would not convert in an assignment.
+func (k *block) asResult(at node, e plan.Expr, v *invocation) plan.Expr {
+	if v.IsPLpgSQL {
+		return k.returned(at, e, v, v.Returns)
+	}
+	from, to := k.MustTypeOf(e), k.declaredType(v.Returns)
 	if to != nil && !isUntyped(e) && types.IsText(from) && !types.IsText(to) {
 		k.fail(at, sqlstate.InvalidFunction, "the function must return %s, not text: cast the value", types.SQLName(to))
 	}
-	return k.as(e, name)
+	return k.as(e, v.Returns)
 }
 
 // plainBody returns x if the body is SELECT x with exactly one row, and otherwise nil.
@@ -190,7 +194,13 @@ func (k *block) bodyRows(v *invocation) Relation {
 	var converted []plan.Expr
 	for i, c := range columns {
 		name := cmp.Or(c.Name, v.Name.Name)
-		converted = append(converted, k.define(name, k.as(plan.Col(r.Outputs[i].Column), c.Type)))
+		value := plan.Col(r.Outputs[i].Column)
+		if v.IsPLpgSQL && !r.Outputs[i].Untyped {
+			value = k.returned(v.Query, value, v, c.Type)
+		} else {
+			value = k.as(value, c.Type)
+		}
+		converted = append(converted, k.define(name, value))
 		r.Outputs[i] = Output{Name: name, Column: converted[i].Name}
 	}
 	r.Node = r.Node.Extend(converted...)

@@ -12,6 +12,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/parser"
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/sql/algebra"
+	"github.com/sabot-stream/sabot/internal/sql/pgcatalog"
 )
 
 // A block of PL/pgSQL becomes one expression by symbolic execution. A variable stands for the expression
@@ -212,17 +213,8 @@ func (t *translator) tryCasts(at node, e plan.Expr, p path) (_ plan.Expr, failur
 // string that only some servers accept fails its row.
 func (t *translator) failureOfText(cast, failure plan.Expr) plan.Expr {
 	to := t.MustTypeOf(cast)
-	matches := func(pattern string) plan.Expr {
-		return plan.Call("~*", plan.Call("collate", plan.Cast(cast.Args[0], types.String), "C"), pattern)
-	}
-	failure = failure.Or(matches("[^[:ascii:]]")) // Sabot also trims the spaces of Unicode.
-	switch {
-	case types.Is(to, types.UUID):
-		return failure.Or(matches(`\s`))
-	case !types.IsNumeric(to):
+	if !types.IsNumeric(to) {
 		return failure
-	case arrow.IsFloating(to.ID()): // Postgres refuses an underflow, as in 1e-400.
-		failure = failure.Or(cast.Eq(0).And(matches("^[^e]*[1-9]")))
 	}
 	// Version 16 has added 0x1f and 1_000. The C library decides about 0x1p3, nan(1), -nan and 1e 3.
 	doubtful := `0[xob][0-9a-f_.]+(p[-+]?\d+)?|[\d.e+-]*\d_\d[\d_.e+-]*|nan\(\w*\)|[-+]nan|[\d.]+e\s+[-+]?\d+`
@@ -233,7 +225,9 @@ func (t *translator) failureOfText(cast, failure plan.Expr) plan.Expr {
 		doubtful += "|nan"
 	}
 	const message = "cannot tell whether PostgreSQL would accept this spelling of a number, or run the handler"
-	return t.after(t.failIf(matches(`^\s*[-+]?(`+doubtful+`)\s*$`), message, sqlstate.Unsupported), failure)
+	text := plan.Call("collate", plan.Cast(cast.Args[0], types.String), "C")
+	isDoubtful := plan.Call("~*", text, `^\s*[-+]?(`+doubtful+`)\s*$`)
+	return t.after(t.failIf(isDoubtful, message, sqlstate.Unsupported), failure)
 }
 
 // failsAsInPostgres reports whether a cast accepts the same values as in Postgres. Otherwise a handler would
@@ -252,14 +246,28 @@ func (t *translator) cannotFail(e plan.Expr, p path) bool {
 	for _, v := range p.variables {
 		known = append(known, v.value)
 	}
-	return t.IsTotal(algebra.Rewrite(e, func(part plan.Expr) (plan.Expr, bool) {
+	rest := algebra.Rewrite(e, func(part plan.Expr) (plan.Expr, bool) {
 		for _, value := range known {
 			if algebra.Equal(part, value) {
 				return plan.Col(t.New("variable", t.MustTypeOf(part))), true
 			}
 		}
 		return part, false
-	}))
+	})
+	return t.IsTotal(rest) && !t.hasFailingConstant(rest)
+}
+
+// hasFailingConstant reports whether a part of e fails for every row, like the null of a variable whose domain
+// forbids it. IsTotal ignores these parts.
+func (t *translator) hasFailingConstant(e plan.Expr) bool {
+	if len(e.Args) == 0 || len(e.Columns()) > 0 {
+		return slices.ContainsFunc(e.Args, t.hasFailingConstant)
+	}
+	program, err := t.Compile(e, arrow.NewSchema(nil, nil))
+	if err == nil {
+		_, err = program.Eval(nil, 1)
+	}
+	return err != nil
 }
 
 func (t *translator) choose(condition, yes, no plan.Expr) plan.Expr {
@@ -283,38 +291,100 @@ func (t *translator) stored(at node, e plan.Expr, name *parser.TypeName, p path)
 	return t.inCollationOfCall(at, &p.invocation, t.assigned(at, e, name))
 }
 
-// assigned converts a value as PL/pgSQL does for a variable or a result. Unlike a cast, that never truncates text.
-func (t *translator) assigned(at node, e plan.Expr, name *parser.TypeName) plan.Expr {
-	resolved := cmp.Or(t.withSourceTypes(name), name)
+// returned converts the value of a body that is a single RETURN, or a column of its RETURN QUERY.
+func (k *block) returned(at node, e plan.Expr, v *invocation, name *parser.TypeName) plan.Expr {
+	from, to := k.MustTypeOf(e), k.declaredType(name)
+	if to == nil || (types.IsNested(to) && from.ID() == to.ID() && to.ID() != arrow.LIST) {
+		return k.as(e, name)
+	}
+	// RETURN QUERY converts nothing. Sabot does not always know which type of text Postgres would infer.
+	isSame := pgcatalog.TypeName(from) == pgcatalog.TypeName(to) ||
+		(types.Contains(from, types.IsText) && types.Contains(to, types.IsText))
+	if v.ReturnsSet && !isSame && from.ID() != arrow.NULL {
+		k.fail(at, sqlstate.DatatypeMismatch, "RETURN QUERY has a column of type %s where the function returns %s: "+
+			"cast it", types.SQLName(from), types.SQLName(to))
+	}
+	return k.assigned(at, e, name)
+}
+
+// assigned converts a value as PL/pgSQL does for a variable or a result: by an assignment cast if there is one,
+// and otherwise through its text. Unlike a cast, that never truncates text.
+func (k *block) assigned(at node, e plan.Expr, name *parser.TypeName) plan.Expr {
+	resolved := cmp.Or(k.withSourceTypes(name), name)
 	to, err := resolved.Type()
-	t.check(name, sqlstate.UndefinedObject, err)
+	k.check(name, sqlstate.UndefinedObject, err)
 	hasLimitedElements := len(resolved.Children) > 0 && resolved.Children[0].Modifiers != nil
-	if from := t.MustTypeOf(e); !assignsLikeCast(from, to) || hasLimitedElements {
-		t.fail(at, sqlstate.Unsupported, "in PL/pgSQL, assigning %s to %s is not supported: cast the value",
+	switch from := k.MustTypeOf(e); {
+	case assignsLikeCast(from, to) && !hasLimitedElements:
+	case (types.IsNumeric(from) || types.IsJSON(from)) && failsAsInPostgres(types.String, to):
+		e = k.cast(at, e, types.String) // For example, 1 becomes true, but 5 fails.
+	default:
+		k.fail(at, sqlstate.Unsupported, "in PL/pgSQL, assigning %s to %s is not supported: cast the value",
 			types.SQLName(from), types.SQLName(to))
 	}
 	switch {
 	case types.CharLength(to) > 0:
-		e = plan.Call("to_varchar", t.cast(at, e, types.String), types.CharLength(to))
+		e = plan.Call("to_varchar", k.cast(at, e, types.String), types.CharLength(to))
 	case types.Is(to, types.Varchar):
-		e = resolved.Fit(t.cast(at, e, types.String))
+		e = resolved.Fit(k.cast(at, e, types.String))
 	}
 	if resolved.Modifiers != nil { // The type of e does not show all of them, such as that of timestamp(0).
-		return t.expr(&parser.Cast{Span: name.Span, Of: &bound{name.Span, e}, Type: name})
+		return k.expr(&parser.Cast{Span: name.Span, Of: &bound{name.Span, e}, Type: name})
 	}
-	return t.as(e, name)
+	return k.as(e, name)
 }
 
-// assignsLikeCast reports whether an assignment converts a value as a cast does. Between other types, PL/pgSQL
-// goes through their text.
+// assignsLikeCast reports whether an assignment converts a value as a cast does.
 func assignsLikeCast(from, to arrow.DataType) bool {
 	if from.ID() == arrow.LIST && to.ID() == arrow.LIST {
 		return assignsLikeCast(vector.ElementType(from), vector.ElementType(to))
 	}
 	family, _ := implicitOrder(from)
 	toFamily, _ := implicitOrder(to)
-	isTextual := types.IsText(from) || types.IsText(to)
-	return from.ID() == arrow.NULL || arrow.TypeEqual(from, to) || isTextual || (family != nil && family == toFamily)
+	switch {
+	case from.ID() == arrow.NULL, arrow.TypeEqual(from, to), types.IsText(from), types.IsText(to):
+		return true
+	case to.ID() == arrow.TIME64:
+		return from.ID() == arrow.TIMESTAMP || types.IsInterval(from)
+	case types.IsInterval(to):
+		return from.ID() == arrow.TIME64
+	case types.IsNetwork(from):
+		return types.IsNetwork(to)
+	case types.IsOID(from) || types.IsOID(to):
+		return (types.IsOID(from) || types.IsInteger(from)) && (types.IsOID(to) || types.IsInteger(to))
+	}
+	return family != nil && family == toFamily
+}
+
+// checkVariableConflict fails for a name in PL/pgSQL that denotes both a variable and a column or a table. By
+// default, so does Postgres. Its setting plpgsql.variable_conflict may choose either, so no answer is safe.
+func (b *Binder) checkVariableConflict(s *scope, n *parser.Name) {
+	v := s.enclosingFunction()
+	if v == nil || !v.IsPLpgSQL || len(n.Parts) > 2 {
+		return
+	}
+	first := parser.Ident{Identifier: n.Parts[0]}.Normalized()
+	last := parser.Ident{Identifier: n.Parts[len(n.Parts)-1]}.Normalized()
+	isQualified := len(n.Parts) == 2
+	// The columns of the result are variables too.
+	isOutput := slices.ContainsFunc(v.Columns, func(c parser.FunctionParameter) bool { return c.Name == last })
+	isVariable := (isOutput || v.parameterNamed(last) >= 0) && (!isQualified || first == v.Name.Normalized())
+	if i := v.parameterNamed(first); i >= 0 && isQualified {
+		if row, ok := b.typeOrNull(v.args[i]).(*arrow.StructType); ok {
+			_, isVariable = row.FieldIdx(last)
+		}
+	}
+	isColumn := func(c Output) bool { return c.Name == last }
+	for level := s; level != nil && isVariable; level = level.outer {
+		conflicts := !isQualified && slices.ContainsFunc(level.columns, isColumn)
+		for _, t := range level.tables {
+			conflicts = conflicts || (t.name == first && (!isQualified || slices.ContainsFunc(t.columns, isColumn)))
+		}
+		if conflicts {
+			b.fail(n, sqlstate.AmbiguousColumn, "the name %q is ambiguous, because it may mean a variable of the function "+
+				"or a column: rename the variable, or qualify the column with an alias of its table", last)
+		}
+	}
 }
 
 // variableNamed returns the index of the innermost variable with a name, or -1.

@@ -87,6 +87,7 @@ func (s *scope) table(id plan.Identifier) *table {
 // Each level tries [[database.]schema.]table.column, then column, and any further parts select
 // fields. The name of a table alone stands for its row.
 func (b *Binder) resolve(s *scope, n *parser.Name) (plan.Expr, string) {
+	b.checkVariableConflict(s, n)
 	n = s.preferringExactCase(n)
 	for level := s; level != nil; level = level.outer {
 		for _, qualifiers := range []int{1, 2, 3, 0} {

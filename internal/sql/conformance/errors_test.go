@@ -33,6 +33,7 @@ func addMixedTables(t testing.TB, s *session.Session) {
 func TestErrorsPointAtTheirCause(t *testing.T) {
 	s := filled(t)
 	const plpgsql = "create function f(a int, s text) returns int language plpgsql as $$\n"
+	const listing = "create function f() returns table (n int) language plpgsql as $$\n"
 	const zoned = "set time zone 'Japan'; "
 	for _, c := range []struct {
 		statement string // ‸ marks the position
@@ -55,6 +56,11 @@ func TestErrorsPointAtTheirCause(t *testing.T) {
 		{plpgsql + "begin ‸select 1 into a; return a; end $$", sqlstate.Unsupported, `the statement "select"`, 2},
 		{plpgsql + "‸begin a := (select 1); return a; end $$", sqlstate.Unsupported, "a query", 2},
 		{plpgsql + "begin a := ‸a > 0; return a; end $$", sqlstate.Unsupported, "assigning boolean", 2},
+		{plpgsql + "begin return ‸a > 0; end $$", sqlstate.Unsupported, "assigning boolean", 2},
+		{plpgsql + "begin return (select ‸a from (select 1 a) x); end $$", sqlstate.AmbiguousColumn, "a variable", 2},
+		{plpgsql + "begin return (select ‸f.a from (select 1 a) f); end $$", sqlstate.AmbiguousColumn, "a variable", 2},
+		{listing + "begin return query select ‸n from (select 1 n) x; end $$", sqlstate.AmbiguousColumn, "a variable", 2},
+		{listing + "begin return query ‸select count(*); end $$", sqlstate.DatatypeMismatch, "of type bigint", 2},
 		{plpgsql + "begin ‸return 1 / a; exception when others then return 0; end $$", sqlstate.Unsupported,
 			"but a cast", 2},
 		{plpgsql + "begin perform ‸s::date; return 1; exception when others then return 0; end $$", sqlstate.Unsupported,
