@@ -23,6 +23,7 @@ func (b *Binder) finish(tree parser.Expr, e plan.Expr) plan.Expr {
 	e = b.withCurrentLabels(tree, e)
 	e.Args = b.relativeTimes(tree, e)
 	isList := func(x plan.Expr) bool { return b.typeOrNull(x).ID() == arrow.LIST }
+	isText := func(x plan.Expr) bool { return types.IsText(b.typeOrNull(x)) }
 	isSum := e.Op == plan.OpAdd || e.Op == plan.OpSub
 	switch a := e.Args; {
 	case e.Op == plan.OpIf && b.isDefaultCollation(a[2]) && a[2].Args[0].Op == plan.OpIf:
@@ -30,6 +31,13 @@ func (b *Binder) finish(tree parser.Expr, e plan.Expr) plan.Expr {
 		e.Args = []plan.Expr{a[0], a[1], a[2].Args[0]}
 	case e.Op == plan.OpCast && b.IsRow(a[0]) && types.IsText(b.typeOrNull(e)):
 		e.Args = []plan.Expr{b.withoutFieldNames(a[0])}
+	case e.Func == "||" && slices.ContainsFunc(a, b.IsRow) && slices.ContainsFunc(a, isText):
+		e.Args = mapped(a, func(x plan.Expr) plan.Expr { // Otherwise the operator would join JSON.
+			if b.IsRow(x) {
+				return b.cast(tree, b.withoutFieldNames(x), types.String)
+			}
+			return x
+		})
 	case slices.Contains(printing, e.Operation()) && e.Func != "||" && slices.ContainsFunc(a, b.IsRow):
 		e.Args = mapped(a, func(x plan.Expr) plan.Expr { // A struct with names would be printed as JSON.
 			if b.IsRow(x) {
