@@ -18,9 +18,8 @@ type Restated struct {
 	Types  []string // those with a schema other than pg_catalog, quoted
 
 	Ties string // names a construct that may choose among rows that tie; empty if there is none
-	// These are set if an aggregate collects values in an order that the query does not fully determine.
-	// IgnoresJSONOrder means that one of them builds a JSON array, and has no ORDER BY at all.
-	HasOpenOrder, IgnoresJSONOrder bool
+	// HasOpenOrder is set if an aggregate collects values in an order that the query may not fully determine.
+	HasOpenOrder bool
 }
 
 // QuoteName returns a name in double quotes.

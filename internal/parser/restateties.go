@@ -10,12 +10,14 @@ import (
 // Reading says how a restated query treats the choices that SQL leaves open.
 type Reading uint8
 
-// The first two readings give right results. The others do so only where no rows tie, so a row that is in all
-// results does not depend on a tie.
+// The first two readings give right results. The others do so only where the query leaves no choice, so a row
+// that is in all results does not depend on one.
 const (
 	AsWritten Reading = iota
 	// Sorted makes each aggregate sort its values last by themselves, as Sabot does.
 	Sorted
+	// Reversed is like Sorted with the opposite order. It shows which rows and columns depend on that order.
+	Reversed
 	// TiesFirst is like Sorted, and gives each row the first position among its peers. So LIMIT and DISTINCT ON
 	// keep all rows that they may keep.
 	TiesFirst
@@ -31,7 +33,9 @@ func (p *restater) addReadings(tree Expr) {
 		switch n := node.(type) {
 		case *Subquery:
 			kinds[n.Query] = n.Kind
-			p.HasOpenOrder = p.HasOpenOrder || n.Kind == ArraySubquery
+			if n.Kind == ArraySubquery {
+				p.readArray(n)
+			}
 		case *Query:
 			if s, ok := n.Body.(*Select); ok {
 				windows = append(windows, s.Windows...)
@@ -89,28 +93,83 @@ func (p *restater) readAggregate(c *Call) {
 			return fmt.Sprintf("case when count(distinct %s) < count(%[1]s) then null else %s end", p.text(c.Args[0]),
 				p.text(c))
 		})
+		p.sortValues(c, c.Args...)
 	case "array_agg", "string_agg", "json_agg", "jsonb_agg":
-		p.HasOpenOrder = true
-		isJSON := strings.HasPrefix(c.Name, "json")
-		p.IgnoresJSONOrder = p.IgnoresJSONOrder || (isJSON && c.OrderBy == nil)
-		if p.reading == AsWritten {
+		p.sortValues(c, c.Args[0])
+	}
+}
+
+// sortValues adds some arguments of an aggregate to its ORDER BY.
+func (p *restater) sortValues(c *Call, values ...Expr) {
+	p.HasOpenOrder = true
+	if p.reading == AsWritten {
+		return
+	}
+	last, before := c.Args[len(c.Args)-1], "order by "
+	if c.OrderBy != nil {
+		last, before = c.OrderBy[len(c.OrderBy)-1].Expr, ", "
+	}
+	closing := p.tokenAt(last.Pos().End)
+	for p.tokens[closing].key != ")" {
+		closing++
+	}
+	p.replace(p.tokens[closing].Span, func() string {
+		var keys []string
+		for _, value := range values {
+			keys = append(keys, p.keyOfValue(p.text(value)))
+		}
+		return before + strings.Join(keys, ", ") + ")"
+	})
+}
+
+// keyOfValue returns a sort key for a value of any type. Postgres cannot sort json, or rows with a field of that
+// type. Where the key differs from Sabot's order, a view is merely unconfirmed.
+func (p *restater) keyOfValue(value string) string {
+	key := `(select case when num_nulls(v) = 1 then null ` +
+		`when pg_typeof(v)::text in ('json', 'json[]', 'jsonb') then row(to_jsonb(v)) ` +
+		`when json_typeof(to_json(v)) <> 'object' then row(v) ` +
+		`else row(array(select nullif(value::jsonb, 'null') from json_each(to_json(v)))) end ` +
+		`from (select ` + value + ` offset 0) "sabot value" (v))`
+	if p.reading == Reversed {
+		return key + " desc"
+	}
+	return key
+}
+
+// readArray handles ARRAY(subquery), which is an aggregate too.
+func (p *restater) readArray(s *Subquery) {
+	q, key := s.Query, p.keyOfValue(`"sabot element"`)
+	if q.OrderBy != nil {
+		if p.sortsByResult(q) {
 			return
 		}
-		last, before := c.Args[len(c.Args)-1], "order by "
-		if c.OrderBy != nil {
-			last, before = c.OrderBy[len(c.OrderBy)-1].Expr, ", "
-		}
-		closing := p.tokenAt(last.Pos().End)
-		for p.tokens[closing].key != ")" {
-			closing++
-		}
-		p.replace(p.tokens[closing].Span, func() string {
-			if inner, ok := c.Args[0].(*Call); isJSON || (ok && strings.Contains(inner.Name, "json")) {
-				return before + "to_jsonb(" + p.text(c.Args[0]) + "))" // The type json has no order.
-			}
-			return before + p.text(c.Args[0]) + ")"
-		})
+		key = "row_number() over () desc" // The keys are not visible outside, so any elements may tie.
 	}
+	p.HasOpenOrder = true
+	if p.reading == AsWritten || (q.OrderBy != nil && p.reading != Reversed) {
+		return
+	}
+	p.replace(s.Span, func() string {
+		rows := Span{p.tokens[p.tokenAt(s.Start)+1].Start, s.End}
+		return `array(select * from ` + p.text(&rows) + ` "sabot array" ("sabot element") order by ` + key + ")"
+	})
+}
+
+// sortsByResult reports whether the only column of a query is among the keys of its ORDER BY.
+func (p *restater) sortsByResult(q *Query) bool {
+	s, ok := q.Body.(*Select)
+	if !ok || s.Distinct { // No other key is allowed.
+		return true
+	}
+	tokensOf := func(e Expr) []token { return p.tokens[p.tokenAt(e.Pos().Start):p.tokenAt(e.Pos().End)] }
+	isSame := func(a, b token) bool { return a.kind == b.kind && a.text == b.text }
+	for _, k := range q.OrderBy {
+		key := inputOf(k.Expr, s)
+		if key != nil && len(s.Items) == 1 && slices.EqualFunc(tokensOf(key), tokensOf(s.Items[0].Expr), isSame) {
+			return true
+		}
+	}
+	return false
 }
 
 func (p *restater) readWindow(c *Call, w Window) {

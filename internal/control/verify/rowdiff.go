@@ -2,11 +2,9 @@ package verify
 
 import (
 	"bufio"
-	"bytes"
 	"cmp"
 	"context"
 	"encoding/gob"
-	"encoding/json"
 	"fmt"
 	"hash/crc32"
 	"io"
@@ -42,8 +40,6 @@ type rowDiff struct {
 	view  *view.Materialized
 	table rowhash.Table
 	match []int // the columns by which rows are paired: the key, or else all but the floats
-	// ignoresJSONOrder makes JSON arrays with the same elements equal.
-	ignoresJSONOrder bool
 
 	partitions []*partition
 	viewBytes  int
@@ -69,8 +65,8 @@ type textRow struct {
 	Origin int // 0 for the view, or else its position in rowDiff.readings, from 1
 }
 
-func newRowDiff(v *view.Materialized, ignoresJSONOrder bool) (*rowDiff, error) {
-	d := &rowDiff{view: v, table: rowhash.Table{Columns: v.Schema.Fields()}, ignoresJSONOrder: ignoresJSONOrder}
+func newRowDiff(v *view.Materialized) (*rowDiff, error) {
+	d := &rowDiff{view: v, table: rowhash.Table{Columns: v.Schema.Fields()}}
 	key := v.UniqueKey()
 	for i, f := range d.table.Columns {
 		isKey := slices.Contains(key, f.Name)
@@ -160,11 +156,6 @@ func (d *rowDiff) addExpected(values [][]byte) error {
 }
 
 func (d *rowDiff) add(row textRow) error {
-	for i, f := range d.table.Columns {
-		if d.ignoresJSONOrder && types.IsJSON(f.Type) {
-			row.Values[i] = withSortedArrays(row.Values[i])
-		}
-	}
 	var key []byte
 	for _, i := range d.match {
 		key = strconv.AppendQuote(key, canonicalText(d.table.Columns[i].Type, row.Values[i]))
@@ -173,35 +164,6 @@ func (d *rowDiff) add(row textRow) error {
 	p := d.partitions[crc32.ChecksumIEEE(key)%uint32(len(d.partitions))]
 	p.rows++
 	return p.encoder.Encode(row)
-}
-
-// withSortedArrays sorts the arrays in a JSON document, at any depth. It returns other text unchanged.
-func withSortedArrays(document string) string {
-	var normalize func(value any) any
-	normalize = func(value any) any {
-		switch v := value.(type) {
-		case map[string]any:
-			for key, field := range v {
-				v[key] = normalize(field)
-			}
-		case []any:
-			sorted := make([]json.RawMessage, len(v))
-			for i, element := range v {
-				sorted[i], _ = json.Marshal(normalize(element)) // It has been decoded.
-			}
-			slices.SortFunc(sorted, func(a, b json.RawMessage) int { return bytes.Compare(a, b) })
-			return sorted
-		}
-		return value
-	}
-	var value any
-	decoder := json.NewDecoder(strings.NewReader(document))
-	decoder.UseNumber()
-	if decoder.Decode(&value) != nil {
-		return document
-	}
-	sorted, _ := json.Marshal(normalize(value)) // It has been decoded.
-	return string(sorted)
 }
 
 // canonicalText removes the formatting of json, and the trailing zeros of a numeric. For 1.0 and

@@ -2,6 +2,7 @@ package verify
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"strconv"
 
@@ -17,17 +18,15 @@ import (
 // result. We do not trace columns through the query. Instead, the bounds apply to those columns in which they hold
 // for the database's own result, since that is known to be right. An aggregate may equal a bound by chance, as
 // max does, so in a query that aggregates the chosen rows only the columns that equal both bounds count.
+//
+// Likewise, the order within an aggregate explains a difference only in the rows and columns in which the results
+// differ from each other. If no rows can tie, parser.Sorted and parser.Reversed serve as the bounds.
 
 // maxOpenRows bounds the rows in memory. If more depend on ties, only the other rows are checked.
 const maxOpenRows = 1_000_000
 
-// choices describes how a query uses what SQL leaves open.
-type choices struct {
-	ignoresOrder  bool // the order within an aggregate explains a difference too
-	areAggregated bool // an aggregate or a window function may read the rows that a tie has chosen
-}
-
-// aggregatesChoices returns choices.areAggregated for the node of a view.
+// aggregatesChoices reports whether an aggregate or a window function of a view may read the rows that a tie
+// has chosen.
 func aggregatesChoices(p *plan.Plan, view *plan.Node) (found bool) {
 	aggregates := func(n *plan.Node) bool { return n.Kind == plan.KindAggregate || n.Kind == plan.KindOver }
 	p.WalkUpstream(view, func(n *plan.Node) bool {
@@ -46,15 +45,16 @@ func aggregatesChoices(p *plan.Plan, view *plan.Node) (found bool) {
 // openRows has the rows that are not in all results.
 type openRows struct {
 	*rowDiff
-	choices
-	byOrigin [][]textRow
-	lost     []textRow // These are in all results, but not in the view.
+	areAggregated bool   // see aggregatesChoices
+	ignoresOrder  []bool // by column: the order within an aggregate explains a difference
+	byOrigin      [][]textRow
+	lost          []textRow // These are in all results, but not in the view.
 }
 
 // reportUnexplained reports whether the view has differences that no tie explains, and then replaces those of the
 // result with them.
-func (d *rowDiff) reportUnexplained(ctx context.Context, r *Result, c choices) (found bool, _ error) {
-	o := openRows{rowDiff: d, choices: c, byOrigin: make([][]textRow, 1+len(d.readings))}
+func (d *rowDiff) reportUnexplained(ctx context.Context, r *Result, areAggregated bool) (found bool, _ error) {
+	o := openRows{rowDiff: d, areAggregated: areAggregated, byOrigin: make([][]textRow, 1+len(d.readings))}
 	count := 0
 	for _, p := range d.partitions {
 		rows, err := d.read(ctx, p)
@@ -78,8 +78,6 @@ func (d *rowDiff) reportUnexplained(ctx context.Context, r *Result, c choices) (
 	missing, extra := o.lost, []textRow(nil)
 	if count <= maxOpenRows {
 		missing, extra = o.unexplained()
-	} else if c.ignoresOrder { // The view may have the lost rows in another order.
-		return false, nil
 	}
 	if len(missing)+len(extra) == 0 {
 		return false, nil
@@ -93,18 +91,23 @@ func (d *rowDiff) reportUnexplained(ctx context.Context, r *Result, c choices) (
 
 func (o *openRows) unexplained() (missing, extra []textRow) {
 	all, view := o.table.All(), o.byOrigin[0]
+	o.ignoresOrder = make([]bool, len(all))
 	missing, view = o.beyond(o.lost, o.count(view, all), all), o.beyond(view, o.count(o.lost, all), all)
 	results := o.byOrigin[1:]
 	if len(slices.Concat(results...)) == 0 {
 		return missing, view
 	}
-	right, bounds := results[len(results)-1], results[len(results)-1:]
-	if o.readings[len(o.readings)-1] == parser.TiesLast {
-		right, bounds = results[len(results)-3], results[len(results)-2:]
+	right, bounds := results[0], results[len(results)-2:]
+	if slices.Contains(o.readings, parser.Sorted) {
+		right = results[1]
+		for _, c := range all {
+			o.ignoresOrder[c] = o.varies(results, c)
+		}
 	}
+	hasTies := slices.Contains(o.readings, parser.TiesLast)
 	// The first check finds a row that is lost among its peers, for which the second has no lower bound.
 	for _, mustBeEqual := range []bool{true, false} {
-		if !mustBeEqual && o.areAggregated {
+		if !mustBeEqual && (o.areAggregated || !hasTies) {
 			break
 		}
 		columns := o.boundedColumns(right, bounds, mustBeEqual)
@@ -116,6 +119,17 @@ func (o *openRows) unexplained() (missing, extra []textRow) {
 		}
 	}
 	return missing, nil
+}
+
+// varies reports whether some results have different values in a column.
+func (o *openRows) varies(results [][]textRow, column int) bool {
+	first := o.count(results[0], []int{column})
+	for _, other := range results[1:] {
+		if !maps.Equal(first, o.count(other, []int{column})) {
+			return true
+		}
+	}
+	return false
 }
 
 // boundedColumns chooses greedily the columns in which a right result lies between the bounds, or equals both.
@@ -182,7 +196,7 @@ func (o *openRows) keyOf(row textRow, columns []int) string {
 		value := []byte(canonicalText(t, row.Values[c]))
 		if x, err := strconv.ParseFloat(row.Values[c], 64); err == nil && toleranceOf(t) > 0 {
 			value = strconv.AppendFloat(nil, x, 'g', 4, 64) // Equal floats may differ in their last digits.
-		} else if o.ignoresOrder && (types.IsText(t) || types.IsJSON(t) || types.IsNested(t)) {
+		} else if o.ignoresOrder[c] && (types.IsText(t) || types.IsJSON(t) || types.IsNested(t)) {
 			slices.Sort(value) // Another order of the elements has the same bytes.
 		}
 		key = append(append(key, value...), 0, 0)

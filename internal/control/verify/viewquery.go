@@ -291,7 +291,6 @@ func (q *viewQuery) restate(db rowhash.Querier, now time.Time, reading parser.Re
 		out.Types = append(out.Types, restated.Types...)
 		out.ties = cmp.Or(out.ties, restated.Ties)
 		out.hasOpenOrder = out.hasOpenOrder || restated.HasOpenOrder
-		out.ignoresJSONOrder = out.ignoresJSONOrder || restated.IgnoresJSONOrder
 	}
 	for _, c := range q.root.Columns { // In the database, a * also has the columns that are newer than the view.
 		columns = append(columns, c.Name)
@@ -304,8 +303,8 @@ func (q *viewQuery) restate(db rowhash.Querier, now time.Time, reading parser.Re
 // restatedQuery is a query with the choices that it leaves open, as in parser.Restated.
 type restatedQuery struct {
 	rowhash.Query
-	ties                           string
-	hasOpenOrder, ignoresJSONOrder bool
+	ties         string
+	hasOpenOrder bool
 }
 
 // clockSQL returns the value of now() in a view whose clock advances in steps. Whole days begin at local midnight.

@@ -100,7 +100,7 @@ func (c *viewComparison) run(ctx context.Context) error {
 		}
 		readings = append(readings, query)
 	}
-	diff, err := newRowDiff(c.rows, readings[0].ignoresJSONOrder)
+	diff, err := newRowDiff(c.rows)
 	if err != nil {
 		return err
 	}
@@ -120,7 +120,8 @@ func (c *viewComparison) compare(ctx context.Context, db rowhash.Querier, diff *
 	queries := func(yield func(rowhash.Query) bool) {
 		for i, query := range readings {
 			reading := parser.Reading(i)
-			if (reading == parser.Sorted && !open.hasOpenOrder) || (reading >= parser.TiesFirst && open.ties == "") {
+			variesOrder := reading == parser.Sorted || reading == parser.Reversed
+			if (variesOrder && !open.hasOpenOrder) || (reading >= parser.TiesFirst && open.ties == "") {
 				continue
 			}
 			diff.begin(reading)
@@ -149,8 +150,7 @@ func (c *viewComparison) compare(ctx context.Context, db rowhash.Querier, diff *
 		c.query.doubt = fmt.Sprintf("%s, which could not be checked: %s", doubt, explain(err))
 		return nil
 	}
-	made := choices{ignoresOrder: open.hasOpenOrder, areAggregated: aggregatesChoices(c.query.plan, c.query.node)}
-	found, err := diff.reportUnexplained(ctx, &c.result, made)
+	found, err := diff.reportUnexplained(ctx, &c.result, aggregatesChoices(c.query.plan, c.query.node))
 	if !found {
 		c.query.doubt = doubt
 	}

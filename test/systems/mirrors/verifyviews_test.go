@@ -176,7 +176,7 @@ func TestVerifyDoubtsOnlyWhatATieExplains(t *testing.T) {
 		insert into doses values (1, 1, 1, 30), (2, 1, 1, 20), (3, 1, 2, 10);
 		create function dose(k int) returns int language sql as 'select v from doses where g = k'`)
 	r.send(`create materialized view meters.most as select p, max(v) from (select distinct on (g) * from doses) d group by p;
-		create materialized view meters.collected as select array(select v from doses);
+		create materialized view meters.collected as select array(select v from doses order by g);
 		create materialized view meters.chosen as select dose(g) from doses`)
 	r.verifies("most collected chosen", 2, "3 unconfirmed")
 	var names []string
@@ -235,4 +235,26 @@ func TestVerifyDoubtsOnlyWhatATieExplains(t *testing.T) {
 		}
 		r.hide("orders", fault[1])
 	}
+}
+
+func TestVerifyIgnoresOnlyAnOpenOrder(t *testing.T) {
+	r := newViewRig(t, "")
+	r.exec(`create table tags (id int primary key, list jsonb); insert into tags values (0, '["a", "b"]'), (1, '[]')`)
+	defer r.start().Kill()
+	var names []string
+	for i, collected := range []string{
+		"jsonb_agg(-cents)",
+		"json_agg(json_build_object('n', 14 - cents))",
+		"jsonb_agg(jsonb_build_object('n', 14 - cents))",
+		"json_agg(row(14 - cents, to_json(cents)))",
+		"jsonb_object_agg(who, 14 - cents)",
+		"array(select 14 - cents from orders where who = t.id)",
+	} {
+		names = append(names, fmt.Sprint("v", i))
+		r.send(fmt.Sprintf("create materialized view meters.%s as select t.id, %s as collected, list "+
+			"from tags t join orders on who = t.id group by t.id, list", names[i], collected))
+	}
+	r.verifies(strings.Join(names, " "), 0, "6 equal")
+	r.hide("tags", `update tags set list = '["b", "a"]' where id = 0`)
+	r.verifies(strings.Join(names, " "), 1, "6 different")
 }
