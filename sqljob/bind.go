@@ -61,7 +61,7 @@ func (c catalog) bindWithClock(r *relation, key []string, step time.Duration) (*
 	defer leave()
 	workcount.BoundStatements.Add(1)
 	applied := c.settingsOf(r)
-	env := binder.Env{Catalog: mentionRecorder{c, q}, Zone: applied.TimeZone, Now: c.now}
+	env := binder.Env{Catalog: mentionRecorder{c, q}, Zone: applied.TimeZone, Now: c.now, NotesZones: r.isMaterialized()}
 	env.Style = settings.StyleOf(applied.Others)
 	if r.client.IsFromClient() {
 		env.LiteralZone = cmp.Or(r.zone, "UTC")
@@ -103,6 +103,7 @@ func (c catalog) bindWithClock(r *relation, key []string, step time.Duration) (*
 		HasTimeWindow:  algebra.Contains(q.bound.Node, algebra.TimeWindowOp),
 		JSONCollations: b.JSONCollations(q.bound),
 		Collation:      b.DefaultCollation(),
+		Zones:          b.Zones,
 	}
 	q.schema, q.identity = arrow.NewSchema(fields, nil), b.Identify(q.bound.Node, q.bound.Columns())
 	q.identity.Rows = plan.Hash(q.identity.Rows, key)

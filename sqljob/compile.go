@@ -291,6 +291,7 @@ func (c *compiler) view(r *relation) (*view, error) {
 	described.Collation = q.traits.Collation
 	described.JSONCollations = q.traits.JSONCollations
 	described.Zone, described.IsDefaultZone = c.settingsOf(r).TimeZone, c.takesSettings(r) && !r.hasZone
+	described.Zones = q.traits.Zones
 	described.Clock = cmp.Or(r.options.Clock, r.defaults.Clock)
 	if q.traits.ImplicitClock {
 		described.Clock, described.ImplicitClock = plan.ImplicitClockStep, true

@@ -42,4 +42,5 @@ type QueryTraits struct {
 	JSONCollations map[string]string `json:"json_collations,omitzero"` // as in Relation
 	Collation      string            `json:"collation,omitzero"`       // likewise
 	ImplicitClock  bool              `json:"implicit_clock,omitzero"`  // likewise
+	Zones          ZoneUse           `json:"zones,omitzero"`
 }

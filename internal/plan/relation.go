@@ -43,6 +43,8 @@ type Relation struct {
 	Clock time.Duration `json:"clock,omitzero"`
 	// IsDefaultZone means that Zone is that of the job's database, and changes with it.
 	IsDefaultZone bool `json:"is_default_zone,omitzero"`
+	// Zones is set for a materialized view.
+	Zones ZoneUse `json:"zones,omitzero"`
 	// ImplicitClock is set for a client view whose now() advances by ImplicitClockStep.
 	ImplicitClock bool `json:"implicit_clock,omitzero"`
 	// Collation is the default collation of a materialized view's query, and so of the queries that read the view.
@@ -54,6 +56,14 @@ type Relation struct {
 	Stars map[string][]string `json:"stars,omitempty"`
 	// NameWarning says that a migration has given a name in a statement of the script to another object.
 	NameWarning string `json:"name_warning,omitempty"`
+}
+
+// ZoneUse says how time zones affect a statement, including the plain views and functions that it uses.
+type ZoneUse struct {
+	Matters bool `json:"matters,omitzero"` // it may have other rows in another zone
+	// HasForeignLiterals is set if a literal was written in another zone, and denotes another instant than it
+	// would in the statement's zone.
+	HasForeignLiterals bool `json:"foreign_literals,omitzero"`
 }
 
 // ImplicitClockStep is the option clock of a client view that needs one, and has none.

@@ -188,16 +188,13 @@ func (q *viewQuery) describeOwn(r *relation) error {
 	stored := q.plan.Relation(plan.MaterializedRelation.ID(r.name))
 	if stored != nil {
 		r.clock = stored.Clock
-		q.noteZone(r, stored.Zone)
+		q.noteZones(r, stored)
 	}
 	r.path = q.plan.Defaults().SearchPath
 	for _, s := range q.plan.Script {
 		if s.IsFromClient() && s.Client.View == r.name && s.Query != "" {
 			r.edition, r.bound = s.Client.Edition, q.plan.TargetsOf(s.Client)
 			r.isPlain, r.path = s.IsPlainView(), slices.Concat(s.Client.Path.Names(), r.path)
-			if cmp.Or(s.Client.Zone, "UTC") != cmp.Or(q.root.Zone, "UTC") {
-				q.doubt = "the view " + r.name + " was written in another time zone"
-			}
 			r.inputs = s.Client.Inputs.ByInput()
 			return r.parse(s.Text)
 		}
@@ -213,8 +210,13 @@ func (q *viewQuery) describeOwn(r *relation) error {
 	return r.parse(view.SQL)
 }
 
-func (q *viewQuery) noteZone(r *relation, zone string) {
-	if cmp.Or(zone, "UTC") != cmp.Or(q.root.Zone, "UTC") {
+// noteZones doubts the result if a materialized view needs another time zone than the root's. The database
+// runs the whole query in that one.
+func (q *viewQuery) noteZones(r *relation, view *plan.Relation) {
+	switch {
+	case view.Zones.HasForeignLiterals:
+		q.doubt = "the view " + r.name + " has a timestamp without an offset that was written in another time zone"
+	case view.Zones.Matters && cmp.Or(view.Zone, "UTC") != cmp.Or(q.root.Zone, "UTC"):
 		q.doubt = "it reads the view " + r.name + ", which has another time zone"
 	}
 }

@@ -88,6 +88,7 @@ type Env struct {
 	// MaxDepth limits the steps of a recursive query that is kept up to date; 0: DefaultMaxDepth.
 	MaxDepth int
 
+	NotesZones  bool   // fill in Binder.Zones, which takes time
 	LiteralZone string // the time zone of timestamptz literals; defaults to Zone
 
 	Style settings.Style // of the session or the database
@@ -149,6 +150,8 @@ type Binder struct {
 	UsesDatabase bool
 	// WholeRows lists the tables whose rows the statement uses as values, as in to_jsonb(t).
 	WholeRows []*algebra.Table
+	// Zones is complete only with Env.NotesZones.
+	Zones plan.ZoneUse
 	// Recursions must be computed in this order before a plan of the statement is built.
 	Recursions []Recursion
 

@@ -116,6 +116,7 @@ func (b *Binder) zoneSetting(c *parser.Call) plan.Expr {
 		b.fail(c, sqlstate.Unsupported, "a view has no session, so current_setting can only return 'timezone': write "+
 			"the value instead")
 	}
+	b.Zones.Matters = true
 	return plan.Cast(cmp.Or(b.env.Zone, "UTC"), types.String)
 }
 

@@ -145,6 +145,7 @@ func (k *block) intervalBound(w *window, key sortKey, b parser.Bound) plan.Frame
 		v, _ := k.evaluate(b.Offset, k.secondsOf(b.Offset, k.cast(b.Offset, k.expr(b.Offset), types.Interval)))
 		return offsetBound(b, types.Format(types.Numeric, v))
 	}
+	k.Zones.Matters = k.Zones.Matters || (types.HasZone(t) && (offset.Days != 0 || offset.Months != 0))
 	hasLocalDays := offset.Days != 0 && types.HasZone(t) && k.Zone() != calendar.UTC
 	fitsDuration := days < int64(math.MaxInt64/(24*time.Hour))
 	if offset.Months != 0 || hasLocalDays || !fitsDuration {

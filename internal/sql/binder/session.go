@@ -89,6 +89,7 @@ func (b *Binder) now() plan.Expr {
 // steppedClock rounds the clock down to a multiple of Env.ClockStep. Whole days begin at local midnight.
 func (b *Binder) steppedClock() plan.Expr {
 	now, step, zone := plan.Col(algebra.Now), b.env.ClockStep, calendar.SettingZone(b.env.Zone)
+	b.Zones.Matters = b.Zones.Matters || step >= 24*time.Hour
 	switch {
 	case step == 0:
 		return now

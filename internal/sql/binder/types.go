@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
+	"github.com/apache/arrow-go/v18/arrow/array"
 
 	"github.com/sabot-stream/sabot/arrow/calendar"
 	"github.com/sabot-stream/sabot/arrow/sqlstate"
@@ -74,7 +75,47 @@ func (b *Binder) inZone(at node, e plan.Expr) plan.Expr {
 		b.fail(at, sqlstate.Unsupported, "this depends on the time zone %q of the mirrored database, which is not "+
 			"supported: SET timezone to a name such as 'Europe/Paris', here or in the database", b.env.Zone)
 	}
+	if b.env.NotesZones {
+		b.noteZones(e, zoned)
+	}
 	return zoned
+}
+
+// noteZones updates b.Zones for an operation, given the result of inZone.
+func (b *Binder) noteZones(e, zoned plan.Expr) {
+	if !b.Zones.Matters {
+		// Any zone will do but UTC, in which operations need no conversion.
+		other, err := b.Checker().InZone(e, kernel.Zones{Session: "Etc/GMT-1"})
+		b.Zones.Matters = err != nil || !algebra.Equal(other, e)
+	}
+	if b.literalZone != "" && !b.Zones.HasForeignLiterals {
+		own, _ := b.Checker().InZone(e, kernel.Zones{Session: b.env.Zone}) // inZone has reported any error.
+		b.Zones.HasForeignLiterals = !b.haveSameConstants(own, zoned)
+	}
+}
+
+// haveSameConstants reports whether the constants in two expressions of the same shape have equal values.
+// A literal with an offset, for example, denotes the same instant in each zone.
+func (b *Binder) haveSameConstants(x, y plan.Expr) bool {
+	if algebra.Equal(x, y) {
+		return true
+	}
+	if len(x.Columns()) > 0 {
+		return slices.EqualFunc(x.Args, y.Args, b.haveSameConstants)
+	}
+	var values []arrow.Array
+	for _, e := range []plan.Expr{x, y} {
+		p, err := b.Compile(e, arrow.NewSchema(nil, nil))
+		if err != nil {
+			return false
+		}
+		value, err := p.Eval(nil, 1)
+		if err != nil {
+			return false
+		}
+		values = append(values, value)
+	}
+	return array.Equal(values[0], values[1])
 }
 
 func mapped(exprs []plan.Expr, f func(plan.Expr) plan.Expr) (out []plan.Expr) {

@@ -258,3 +258,23 @@ func TestVerifyIgnoresOnlyAnOpenOrder(t *testing.T) {
 	r.hide("tags", `update tags set list = '["b", "a"]' where id = 0`)
 	r.verifies(strings.Join(names, " "), 1, "6 different")
 }
+
+func TestVerifyDoubtsOnlyWhatAZoneExplains(t *testing.T) {
+	r := newViewRig(t, "")
+	r.exec(alterDatabase("timezone = 'UTC'"))
+	job := r.start()
+	r.send(`create materialized view meters.days as select id, at::date from orders;
+		create materialized view meters.exact as select id from orders where at > '2026-01-01 22:30+00';
+		create materialized view meters.local as select id from orders where at < '2026-01-01 23:30'`)
+	r.send(`set timezone = 'UTC'; create materialized view meters.dates as select id, at::date from orders;
+		create materialized view meters.times as select id, at from orders where at is not null`)
+	r.send(`set timezone = 'Asia/Tokyo'; create materialized view meters.of_dates as table dates;
+		create materialized view meters.of_times as select id, at::date from times`)
+	job.Kill()
+	r.exec(alterDatabase("timezone = 'Asia/Tokyo'"))
+	defer r.start().Kill()
+	r.verifies("local of_dates", 2, "2 unconfirmed", "written in another time zone", "which has another time zone")
+	r.verifies("days exact of_times", 0, "3 equal")
+	r.hide("orders", "delete from orders where id = 1")
+	r.verifies("days exact of_times", 1, "3 different")
+}
