@@ -85,7 +85,6 @@ func (c catalog) bindWithClock(r *relation, key []string, step time.Duration) (*
 	if err := c.checkLabels(q, err); err != nil {
 		return nil, err
 	}
-	c.noteWholeRows(q)
 	var fields []arrow.Field
 	for _, o := range q.bound.Outputs {
 		if slices.ContainsFunc(fields, func(f arrow.Field) bool { return f.Name == o.Name }) {
@@ -105,6 +104,7 @@ func (c catalog) bindWithClock(r *relation, key []string, step time.Duration) (*
 		Collation:      b.DefaultCollation(),
 		Zones:          b.Zones,
 	}
+	c.noteWholeRows(q)
 	q.schema, q.identity = arrow.NewSchema(fields, nil), b.Identify(q.bound.Node, q.bound.Columns())
 	q.identity.Rows = plan.Hash(q.identity.Rows, key)
 	if r.ttl() > 0 { // its length is left out, so that an edit of it keeps the state

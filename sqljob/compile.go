@@ -292,6 +292,7 @@ func (c *compiler) view(r *relation) (*view, error) {
 	described.JSONCollations = q.traits.JSONCollations
 	described.Zone, described.IsDefaultZone = c.settingsOf(r).TimeZone, c.takesSettings(r) && !r.hasZone
 	described.Zones = q.traits.Zones
+	described.RenamedRows = q.traits.RenamedRows
 	described.Clock = cmp.Or(r.options.Clock, r.defaults.Clock)
 	if q.traits.ImplicitClock {
 		described.Clock, described.ImplicitClock = plan.ImplicitClockStep, true

@@ -159,7 +159,8 @@ func (m mentionRecorder) DatabaseCollation() string { return m.databases().Datab
 
 // noteWholeRows records the captured tables whose rows a bound query uses as values.
 func (c *compiler) noteWholeRows(q *query) {
-	for _, t := range q.binder.WholeRows {
+	for _, row := range q.binder.WholeRows {
+		t := row.Table
 		if c.sources[t] == nil || !planner.IsRereadWhole(c.sources[t].input) {
 			continue
 		}
@@ -167,6 +168,10 @@ func (c *compiler) noteWholeRows(q *query) {
 		q.hasOtherInputs = true
 		if target := c.sources[t].target(); target.Mirror != "" {
 			q.uses.AddOpenTable(target)
+			if row.Renamed != nil {
+				row.Renamed.Table = target
+				q.traits.RenamedRows = append(q.traits.RenamedRows, *row.Renamed)
+			}
 		}
 	}
 }

@@ -37,11 +37,16 @@ type Names interface {
 	Function(call Expr) *Inlined
 }
 
-// Restate rewrites a query of the source. now is an expression that replaces the clock.
-func Restate(source string, q *Query, names Names, now string, reading Reading) (r Restated, err error) {
+// Restate rewrites a query of the source. now is an expression that replaces the clock. rows has expressions
+// that replace names of whole rows, by their offsets in the source.
+func Restate(source string, q *Query, names Names, now string, rows map[int]string, reading Reading) (r Restated,
+	err error) {
 	defer Catch(&err)
 	p := &restater{restatement: &restatement{now: now, reading: reading}, tokens: scan(source), names: names}
 	p.addEdits(q)
+	for offset, sql := range rows {
+		p.replace(p.dottedName(offset), func() string { return sql })
+	}
 	p.SQL = p.text(q)
 	if p.err == nil && strings.ContainsRune(p.SQL, 0) {
 		p.err = errors.New("its query contains a zero byte")

@@ -43,4 +43,5 @@ type QueryTraits struct {
 	Collation      string            `json:"collation,omitzero"`       // likewise
 	ImplicitClock  bool              `json:"implicit_clock,omitzero"`  // likewise
 	Zones          ZoneUse           `json:"zones,omitzero"`
+	RenamedRows    []RenamedRow      `json:"renamed_rows,omitzero"`
 }

@@ -54,8 +54,21 @@ type Relation struct {
 	// Stars has the captured tables that a view or a sink selects with *, or uses as whole rows. It maps the name
 	// of each source to the columns that the statement knows of it.
 	Stars map[string][]string `json:"stars,omitempty"`
+	// RenamedRows is set for a materialized view. It includes those of the plain views that the view reads.
+	RenamedRows []RenamedRow `json:"renamed_rows,omitzero"`
 	// NameWarning says that a migration has given a name in a statement of the script to another object.
 	NameWarning string `json:"name_warning,omitempty"`
+}
+
+// RenamedRow is a name that denotes the whole row of a mirrored table, in a text that knows the columns by former
+// names, or does not see all of them. As in Postgres, the row has the current columns.
+type RenamedRow struct {
+	Text   string `json:"text"`   // the Hash of the statement that contains the name
+	Offset int    `json:"offset"` // of the name, in bytes
+	Table  Target `json:"table"`
+	Alias  string `json:"alias"` // of the table in the text
+	// Columns maps the current name of each column that the text sees to its name there.
+	Columns map[string]string `json:"columns"`
 }
 
 // ZoneUse says how time zones affect a statement, including the plain views and functions that it uses.

@@ -24,11 +24,12 @@ type viewQuery struct {
 	root          *plan.Relation
 	node          *plan.Node
 
-	relations map[plan.Target]*relation
-	views     []*relation // in dependency order, so the root is last
-	tables    []rowhash.QueriedTable
-	functions map[string]*function // by ID, or by text if the script defines it
-	builtIn   []string             // those of their names that PostgreSQL has too
+	relations   map[plan.Target]*relation
+	views       []*relation // in dependency order, so the root is last
+	tables      []rowhash.QueriedTable
+	functions   map[string]*function // by ID, or by text if the script defines it
+	builtIn     []string             // those of their names that PostgreSQL has too
+	renamedRows []plan.RenamedRow    // of all views
 	// doubt says why the view may differ from the database's result although both are right. It may be empty.
 	doubt string
 }
@@ -82,9 +83,6 @@ func newViewQuery(p, outline *plan.Plan, name string) (_ *viewQuery, err error) 
 	}
 	if err == nil && len(q.tables) == 0 {
 		err = incomparable("it reads no table")
-	}
-	if err == nil {
-		err = q.checkWholeRows()
 	}
 	return q, err
 }
@@ -189,6 +187,7 @@ func (q *viewQuery) describeOwn(r *relation) error {
 	if stored != nil {
 		r.clock = stored.Clock
 		q.noteZones(r, stored)
+		q.renamedRows = append(q.renamedRows, stored.RenamedRows...)
 	}
 	r.path = q.plan.Defaults().SearchPath
 	for _, s := range q.plan.Script {
@@ -277,9 +276,13 @@ func (q *viewQuery) restate(db rowhash.Querier, now time.Time, reading parser.Re
 	if !q.root.IsDefaultZone {
 		out.Zone = cmp.Or(q.root.Zone, "UTC")
 	}
+	rows, err := q.wholeRows(db)
+	if err != nil {
+		return out, err
+	}
 	var definitions, columns []string
 	for _, r := range q.views {
-		restated, err := parser.Restate(r.text, r.query, names{q, db, r}, clockSQL(now, r.clock), reading)
+		restated, err := parser.Restate(r.text, r.query, names{q, db, r}, clockSQL(now, r.clock), rows[r], reading)
 		if err != nil {
 			return out, fmt.Errorf("in the view %s: %w", r.name, err)
 		}

@@ -1,36 +1,64 @@
 package verify
 
 import (
+	"fmt"
 	"slices"
+	"strings"
 
-	"github.com/sabot-stream/sabot/internal/control/clientview"
+	"github.com/sabot-stream/sabot/connectors/rowhash"
+	"github.com/sabot-stream/sabot/internal/parser"
 	"github.com/sabot-stream/sabot/internal/plan"
 )
 
-// checkWholeRows refuses a view whose text needs the former columns of a table, while its whole rows have
-// the current ones. One item of FROM cannot provide both.
-func (q *viewQuery) checkWholeRows() error {
-	var open []plan.Target
-	for _, query := range q.plan.Queries {
-		if q.relations[plan.Target{Name: query.Name}] != nil {
-			open = append(open, query.Uses.OpenTables...)
-		}
+// After a migration, the text of a view needs the former columns of a table, while its whole rows have the
+// current ones. One item of FROM cannot provide both, so a subquery replaces each name of such a row.
+
+// wholeRows returns those subqueries for each view, as parser.Restate takes them.
+func (q *viewQuery) wholeRows(db rowhash.Querier) (map[*relation]map[int]string, error) {
+	all := map[*relation]map[int]string{}
+	byText := map[string]*relation{}
+	for _, view := range q.views {
+		all[view], byText[plan.Hash(view.text)] = map[int]string{}, view
 	}
-	for _, reader := range q.views {
-		for _, target := range reader.bound {
-			if !slices.Contains(open, target) || q.relations[target] == nil {
-				continue
-			}
-			t := q.relations[target].listed
-			names := t.ColumnsIn(reader.edition, t.Columns)
-			if reader.isPlain {
-				names = clientview.OriginalColumns(t, reader.edition, t.Columns)
-			}
-			if !slices.Equal(names, t.Columns) {
-				return incomparable("it uses whole rows of %s, whose columns have changed since %s was created", t.Name(),
-					reader.name)
-			}
+	for _, row := range q.renamedRows {
+		view, table := byText[row.Text], q.relations[row.Table]
+		if view == nil || table == nil {
+			return nil, incomparable("it calls a function that uses whole rows of %s, whose columns have changed",
+				row.Table.Name)
 		}
+		sql, err := table.currentRow(db, row)
+		if err != nil {
+			return nil, err
+		}
+		all[view][row.Offset] = sql
 	}
-	return nil
+	return all, nil
+}
+
+// currentRow returns the subquery for a row of the table. It is null where an outer join has padded the row.
+func (r *relation) currentRow(db rowhash.Querier, row plan.RenamedRow) (string, error) {
+	alias := parser.QuoteName(row.Alias)
+	former := func(column string) string { return alias + "." + parser.QuoteName(row.Columns[column]) }
+	isHidden := func(column string) bool { return row.Columns[column] == "" }
+	var from string
+	var conditions []string
+	switch key := r.listed.Key; {
+	case len(key) > 0 && !slices.ContainsFunc(key, isHidden):
+		from = db.TableSQL(r.index, r.listed.Columns)
+		for _, column := range key {
+			conditions = append(conditions, `"sabot row".`+parser.QuoteName(column)+" = "+former(column))
+		}
+	case !slices.ContainsFunc(r.listed.Columns, isHidden):
+		var items []string
+		for _, column := range r.listed.Columns {
+			items = append(items, former(column)+" as "+parser.QuoteName(column))
+		}
+		from = "(select " + strings.Join(items, ", ") + ")"
+		conditions = []string{"num_nonnulls(" + alias + ".*) = 1"}
+	default:
+		return "", incomparable("it uses whole rows of %s, which has gained columns and has no key that the view knows",
+			r.listed.Name())
+	}
+	return fmt.Sprintf(`(select "sabot row" as %s from %s "sabot row" where %s)`, alias, from,
+		strings.Join(conditions, " and ")), nil
 }

@@ -141,6 +141,13 @@ type Recursion struct {
 	Working, Result *algebra.Records
 }
 
+// WholeRow is a name that denotes the row of a table.
+type WholeRow struct {
+	Table *algebra.Table
+	// Renamed is nil if the text knows each field by its current name. The binder leaves its Table empty.
+	Renamed *plan.RenamedRow
+}
+
 // Binder binds the queries of one statement.
 type Binder struct {
 	*algebra.Columns
@@ -148,8 +155,8 @@ type Binder struct {
 	HasStar    bool // a select list has * or table.*
 	// UsesDatabase is set if the statement names a type or a function of another database, which may change it.
 	UsesDatabase bool
-	// WholeRows lists the tables whose rows the statement uses as values, as in to_jsonb(t).
-	WholeRows []*algebra.Table
+	// WholeRows lists the places where the statement uses the row of a table as a value, as in to_jsonb(t).
+	WholeRows []WholeRow
 	// Zones is complete only with Env.NotesZones.
 	Zones plan.ZoneUse
 	// Recursions must be computed in this order before a plan of the statement is built.

@@ -128,7 +128,7 @@ func (b *Binder) resolve(s *scope, n *parser.Name) (plan.Expr, string) {
 					"run it again with CREATE OR REPLACE", t.name)
 			}
 			if t.scanned != nil {
-				b.WholeRows = append(b.WholeRows, t.scanned)
+				b.WholeRows = append(b.WholeRows, WholeRow{t.scanned, b.renamedRow(n, t)})
 			}
 			return b.noteRow(wholeRow(t)), t.name
 		}
@@ -202,6 +202,20 @@ func (b *Binder) fields(e plan.Expr, name string, path []plan.Identifier) (plan.
 		e = id.FieldOf(e)
 	}
 	return e, name, true
+}
+
+// renamedRow returns WholeRow.Renamed for a name that denotes the row of t.
+func (b *Binder) renamedRow(n *parser.Name, t *table) *plan.RenamedRow {
+	if t.fields == nil || slices.EqualFunc(t.fields, t.columns, func(f, c Output) bool { return f.Name == c.Name }) {
+		return nil
+	}
+	row := &plan.RenamedRow{Text: plan.Hash(b.source), Offset: n.Start, Alias: t.name, Columns: map[string]string{}}
+	for _, f := range t.fields {
+		if i := slices.IndexFunc(t.columns, func(c Output) bool { return c.Column == f.Column }); i >= 0 {
+			row.Columns[f.Name] = t.columns[i].Name
+		}
+	}
+	return row
 }
 
 func wholeRow(t *table) plan.Expr {

@@ -68,8 +68,7 @@ func TestVerifyViews(t *testing.T) {
 	r.exec("alter table people rename mood to temper", `alter type mood rename to "Temper"`,
 		"alter table notes rename line to body")
 	r.expect("set max_staleness = 0; select count(*) from meters.moods, meters.whole, meters.documents", "2")
-	r.verifies("", 0, "view moods: equal", "view whole: equal", "it uses whole rows of public.notes, whose columns have changed")
-	r.send("create or replace materialized view meters.documents as select to_jsonb(n) from notes n")
+	r.verifies("", 0, "view moods: equal", "view whole: equal", "view documents: equal")
 
 	r.send(`create view meters.buyers as select who from orders; create view meters.once as select distinct * from buyers;
 		create materialized view meters.heads as select count(*) from once`)
@@ -277,4 +276,23 @@ func TestVerifyDoubtsOnlyWhatAZoneExplains(t *testing.T) {
 	r.verifies("days exact of_times", 0, "3 equal")
 	r.hide("orders", "delete from orders where id = 1")
 	r.verifies("days exact of_times", 1, "3 different")
+}
+
+func TestVerifyWholeRowsAfterAMigration(t *testing.T) {
+	r := newViewRig(t, "")
+	r.exec(`create table notes (id int primary key, line text); insert into notes values (1, 'a'), (2, 'b');
+		create table logs (n int, line text); alter table logs replica identity full; insert into logs values (1, 'a')`)
+	defer r.start().Kill()
+	r.send(`create view meters.plain as select line, to_jsonb(n.*) as n from notes n;
+		create materialized view meters.nested as table plain;
+		create materialized view meters.joined as select o.id, line, to_jsonb(notes) from orders o left join notes using (id);
+		create materialized view meters.grouped as select jsonb_agg(n order by id) as n from notes n;
+		create materialized view meters.keyless as select id, line, to_jsonb(l) from orders left join logs l on n = id`)
+	r.exec("alter table notes rename line to body; alter table notes rename id to no; alter table notes add extra int default 7",
+		"alter table logs rename line to body")
+	r.expect(`set max_staleness = 0; select count(*) from meters.nested, meters.joined j, meters.grouped, meters.keyless k
+		where j.to_jsonb ? 'extra' and k.to_jsonb ? 'body'`, "4")
+	r.verifies("nested joined grouped keyless", 0, "4 equal")
+	r.hide("notes", "update notes set extra = 8 where no = 1")
+	r.verifies("nested joined grouped", 1, "3 different")
 }
