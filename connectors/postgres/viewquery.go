@@ -280,10 +280,29 @@ func snapshotAt(at lsn, isFresh bool, snapshots []exportedSnapshot, commits []lo
 }
 
 // BuiltIn implements rowhash.Querier.
-func (q *viewQuerier) BuiltIn(ctx context.Context, names []string) (found []string, err error) {
-	err = q.db.QueryRow(ctx, `select array(select proname::text from pg_proc
-		where pronamespace = 'pg_catalog'::regnamespace and proname = any ($1::text[]::name[]))`, names).Scan(&found)
+func (q *viewQuerier) BuiltIn(ctx context.Context, names []string) (map[string]rowhash.BuiltIn, error) {
+	// Rows carries the error.
+	rows, _ := q.db.Query(ctx, `select proname::text, bool_or(prokind = 'a'), bool_or(proretset),
+		array_agg(oidvectortypes(proargtypes)) from pg_proc
+		where pronamespace = 'pg_catalog'::regnamespace and proname = any ($1::text[]::name[]) group by 1`, names)
+	found := map[string]rowhash.BuiltIn{}
+	var name string
+	var f rowhash.BuiltIn
+	_, err := pgx.ForEachRow(rows, []any{&name, &f.IsAggregate, &f.ReturnsSet, &f.Signatures}, func() error {
+		found[name] = f
+		return nil
+	})
 	return found, err
+}
+
+// HasCollations implements rowhash.Querier.
+func (q *viewQuerier) HasCollations() bool {
+	for _, c := range q.catalogs {
+		if slices.ContainsFunc(c.Columns, func(c sourceColumn) bool { return c.Collation != "" }) {
+			return true
+		}
+	}
+	return false
 }
 
 // Run implements rowhash.Querier.
@@ -484,6 +503,9 @@ func (q *viewQuerier) admit(ctx context.Context, query rowhash.Query) error {
 	for _, s := range q.sources {
 		trust = slices.DeleteFunc(trust, func(role string) bool { return !slices.Contains(s.Trust, role) })
 	}
+	if err := q.admitFunctions(ctx, query.Functions, trust); err != nil {
+		return err
+	}
 	use := tableUse{oids: q.oids, compared: slices.Concat(q.columns...), types: query.Types}
 	// Rows carries the error.
 	rows, _ := q.db.Query(ctx, foreignCastQuery, use.tables, use.writes, use.compared, use.types, use.oids)
@@ -495,4 +517,37 @@ func (q *viewQuerier) admit(ctx context.Context, query rowhash.Query) error {
 		return invalid("%s", found.code[0].problem())
 	}
 	return refuseForeignCode(ctx, q.db, use, trust)
+}
+
+// foreignFunctionQuery returns a foreignCode for each stranger who can replace a function in $1. The owner of its
+// schema can drop it, and create another.
+const foreignFunctionQuery = `
+select 0, 'a call of ' || pg_describe_object(f.tableoid, f.oid, 0), pg_get_userbyid(author)::text
+from pg_proc f join pg_namespace s on s.oid = pronamespace, unnest(array[proowner, ` + schemaOwner + `]) author
+where f.oid = any ($1::bigint[]::oid[]) and not pg_has_role(author, current_user, 'member')`
+
+// admitFunctions refuses to run a function unless it has the definition that the query was checked with, and only
+// trusted roles can change that. No lock would keep another role from replacing it right after the check.
+func (q *viewQuerier) admitFunctions(ctx context.Context, functions []connectors.Definition, trust []string) error {
+	if len(functions) == 0 {
+		return nil
+	}
+	var oids []int64
+	for _, d := range functions {
+		oids = append(oids, oidOf(d))
+	}
+	rows, _ := q.db.Query(ctx, foreignFunctionQuery, oids) // Rows carries the error.
+	code, err := pgx.CollectRows(rows, pgx.RowToStructByPos[foreignCode])
+	if err != nil {
+		return fmt.Errorf("look up the owners of its functions: %w", err)
+	}
+	if found := (risks{code: code}).without(trust); len(found.code) > 0 {
+		return invalid("%s", found.code[0].problem())
+	}
+	// This comes last, because a function may have been replaced just before it got a trusted owner.
+	isCurrent, err := haveSameVersions(ctx, q.db, functions)
+	if err == nil && !isCurrent {
+		err = errors.New("one of its functions has changed: verify the view again once the job has followed that")
+	}
+	return err
 }

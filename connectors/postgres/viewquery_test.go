@@ -17,7 +17,7 @@ func TestViewQueryIsConfined(t *testing.T) {
 		create table part partition of t default with (autovacuum_enabled = false);
 		insert into t select generate_series(1, 6000)`)
 	source := Source{URL: h.as("reader", "grant all on t, secret to USER"), Table: "public.t"}
-	expect := func(sql, want string) {
+	expect := func(sql, want string, functions ...connectors.Definition) {
 		t.Helper()
 		tables := []rowhash.QueriedTable{{Source: source, Columns: []string{"id"}}}
 		opened, err := source.OpenQuerier(t.Context(), connectors.Env{Job: "job"}, tables)
@@ -32,7 +32,8 @@ func TestViewQueryIsConfined(t *testing.T) {
 		}
 		q.snapshot = string(results[1].Rows[0][0])
 		count := 0
-		err = q.Run(t.Context(), slices.Values([]rowhash.Query{{SQL: sql}}), func([][]byte) error {
+		query := rowhash.Query{SQL: sql, Functions: functions}
+		err = q.Run(t.Context(), slices.Values([]rowhash.Query{query}), func([][]byte) error {
 			count++
 			return nil
 		})
@@ -43,6 +44,9 @@ func TestViewQueryIsConfined(t *testing.T) {
 	expect("select t, t.* from public.t group by 1, id", "6000 rows: <nil>")
 	expect("select from public.t, public.secret", "a table that the view does not read")
 	expect("select from pg_class", "a table that the view does not read")
+	// The function has a trusted owner, but not the version that the job has listed.
+	replaced := connectors.Definition{Kind: connectors.FunctionDefinition, ID: "#f" + hashCheckOID, Version: "earlier"}
+	expect("table public.t", "one of its functions has changed", replaced)
 
 	// No check can see this index, which might be committed just before the query is planned.
 	h.asOwner("begin; create index on part ((id + trap()))")

@@ -33,13 +33,21 @@ type Querier interface {
 	// may call catchUp several times, and uses the checkpoint of the first call. While the tables are
 	// being written, it may find none, and can be called again.
 	Align(ctx context.Context, catchUp func(context.Context) (Checkpoint, error)) (found bool, err error)
-	// BuiltIn returns those of some names that denote functions of the database system itself.
-	BuiltIn(ctx context.Context, names []string) ([]string, error)
+	// BuiltIn describes those of some names that denote functions of the database system itself.
+	BuiltIn(ctx context.Context, names []string) (map[string]BuiltIn, error)
+	// HasCollations reports whether a column of the tables has a collation other than the default.
+	HasCollations() bool
 	// Run visits the rows of each query in that snapshot, with nil for a null. The queries run under the
 	// database's own settings, but values have their default text form, in UTC. Run refuses a query that could
 	// do more than compute rows from the tables. It may be called once.
 	Run(ctx context.Context, queries iter.Seq[Query], visit func(row [][]byte) error) error
 	Close()
+}
+
+// BuiltIn describes the functions of one name.
+type BuiltIn struct {
+	IsAggregate, ReturnsSet bool     // true of at least one of them
+	Signatures              []string // the types of their parameters, as in "text, integer"
 }
 
 // Checkpoint says how far a job has read the tables of a view.
@@ -53,7 +61,10 @@ type Query struct {
 	SQL  string
 	Zone string // its time zone; empty: that of the database
 
-	Calls  []string // the names before a parenthesis, none of which has a user's schema
+	Calls  []string // the names before a parenthesis, except those of Functions
 	Fields []string // the names after a dot
 	Types  []string // the types with a user's schema, quoted
+	// Functions has the users' functions that it runs, which the lists above cover as they were defined. Run
+	// refuses one that has changed since, or that a role without the job's trust could change.
+	Functions []connectors.Definition
 }

@@ -16,6 +16,8 @@ type Restated struct {
 	Calls  []string // the names before a parenthesis
 	Fields []string // the names after a dot; Postgres may take x.f for f(x)
 	Types  []string // those with a schema other than pg_catalog, quoted
+	// Functions has the Stored.ID of each user's function that Postgres runs. The other lists cover its body.
+	Functions []string
 
 	Ties string // names a construct that may choose among rows that tie; empty if there is none
 	// HasOpenOrder is set if an aggregate collects values in an order that the query may not fully determine.
@@ -34,7 +36,12 @@ type Names interface {
 	// Relation returns the SQL that replaces the name of a table or view.
 	Relation(name []Ident) string
 	// Function returns the user's function that a *Call or a *TableFunction denotes, or nil.
-	Function(call Expr) *Inlined
+	Function(call Expr) *UserFunction
+	// IsAggregate and ReturnsSet describe the function of a call, which may be built in.
+	IsAggregate(*Call) bool
+	ReturnsSet(*Call) bool
+	// HasCollations reports whether any value of the whole query may have a collation other than the default.
+	HasCollations() bool
 }
 
 // Restate rewrites a query of the source. now is an expression that replaces the clock. rows has expressions
@@ -157,8 +164,14 @@ func (p *restater) addEdits(tree Expr) {
 			for _, item := range n.Items {
 				isUnnamed[item.Expr] = item.Alias.Name == ""
 			}
+		case *Cast:
+			if isUnnamed[n] && isDomain(n.Type) && outputName(SelectItem{Expr: n.Of}) == "" { // It names its column.
+				p.replace(n.Span, func() string { return p.text(n) + " as " + QuoteName(n.Type.Name) })
+			}
 		case *TypeName:
-			if n.Schema != "" && n.Schema != "pg_catalog" {
+			if isDomain(n) {
+				p.replace(p.dottedName(n.Start), func() string { return p.typeSQL(n) })
+			} else if n.Schema != "" && n.Schema != "pg_catalog" {
 				p.replace(p.dottedName(n.Start), func() string { return p.userType(n) })
 			}
 		case *Call:

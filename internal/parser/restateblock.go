@@ -10,20 +10,22 @@ import (
 // so that a verification can find a mistake in that.
 type blockRestater struct {
 	*invocation
-	current []slot // for the expression that is being written
+	values  []string // of the parameters, as the call has passed them
+	current []slot   // for the expression that is being written
 	aliases int
 }
 
 // slot is a parameter or a variable at one point of a function. The parameters come first.
 type slot struct {
 	name  string
+	typ   *TypeName
 	cast  func() string
 	value string
 }
 
 // blockSQL returns the SQL for the outermost block, given that for the values of the parameters.
 func (v *invocation) blockSQL(b *Block, values []string) string {
-	r := &blockRestater{invocation: v}
+	r := &blockRestater{invocation: v, values: values}
 	_ = Walk(b, func(node Statement, _ int) error { // The visitor never fails.
 		switch node.(type) {
 		case *Name, *Parameter:
@@ -34,7 +36,7 @@ func (v *invocation) blockSQL(b *Block, values []string) string {
 	v.addEdits(b)
 	var slots []slot
 	for i, p := range v.Parameters {
-		slots = append(slots, slot{p.Name, func() string { return v.castTo(p.Type) }, values[i]})
+		slots = append(slots, slot{p.Name, p.Type, func() string { return v.castTo(p.Type) }, values[i]})
 	}
 	return r.steps([]Step{b}, slots, func([]slot) string { return "null" })
 }
@@ -79,9 +81,6 @@ func (r *blockRestater) steps(steps []Step, slots []slot, next func([]slot) stri
 	rest := func(slots []slot) string { return r.steps(steps[1:], slots, next) }
 	switch s := steps[0].(type) {
 	case *Block:
-		if s.Handler != nil {
-			return r.fail("it calls %s, which catches errors, and a query in PostgreSQL cannot do that", r.Name.Name)
-		}
 		leave := func(inner []slot) string { return rest(inner[:len(slots)]) }
 		return r.declare(s.Variables, slots, func(inner []slot) string { return r.steps(s.Steps, inner, leave) })
 	case *Assign:
@@ -90,7 +89,7 @@ func (r *blockRestater) steps(steps []Step, slots []slot, next func([]slot) stri
 		return fmt.Sprintf("case when %s::boolean then %s else %s end", r.expr(s.Condition, slots),
 			r.steps(s.Then, slots, rest), r.steps(s.Else, slots, rest))
 	case *Return:
-		return r.expr(s.Value, slots) + r.castTo(r.Returns)
+		return uncollated(r.expr(s.Value, slots)+r.castTo(r.Returns), r.Returns) // Branches must not conflict.
 	}
 	return rest(slots) // A Discard changes no value.
 }
@@ -100,7 +99,7 @@ func (r *blockRestater) declare(variables []Variable, slots []slot, next func([]
 		return next(slots)
 	}
 	d := variables[0]
-	declared := slot{name: d.Name.Normalized(), cast: func() string { return "::" + r.text(d.Type) }}
+	declared := slot{name: d.Name.Normalized(), typ: d.Type, cast: func() string { return "::" + r.text(d.Type) }}
 	return r.assign(append(slices.Clip(slots), declared), len(slots), r.expr(d.Initial, slots), func(slots []slot) string {
 		return r.declare(variables[1:], slots, next)
 	})
@@ -114,5 +113,6 @@ func (r *blockRestater) assign(slots []slot, i int, value string, next func([]sl
 	r.aliases++
 	alias, changed := fmt.Sprintf(`"sabot value %d"`, r.aliases), slices.Clone(slots)
 	changed[i].value = alias + ".v"
-	return fmt.Sprintf("(select %s from (select %s%s as v offset 0) %s)", next(changed), value, slots[i].cast(), alias)
+	value = r.collated(uncollated(value+slots[i].cast(), slots[i].typ), slots[i].typ, r.values)
+	return fmt.Sprintf("(select %s from (select %s as v offset 0) %s)", next(changed), value, alias)
 }

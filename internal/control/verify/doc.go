@@ -24,9 +24,10 @@
 // the transactions of one checkpoint. So its differences need no confirmation. The query is
 // untrusted: parser.Restate rewrites it, and the connector checks the names in it.
 //
-// The query runs under the database's own settings, with the clock of the checkpoint, and with its functions
-// inlined. If it leaves an order open and rows differ, further readings of the query in the same snapshot show
-// which rows a tie can explain.
+// The query runs under the database's own settings, with the clock of the checkpoint, and with its
+// functions inlined. The database runs a user's function only if no query can replace it, and only
+// trusted roles can change it. If the query leaves an order open and rows differ, further readings of it
+// in the same snapshot show which rows a tie can explain.
 //
 // # Invariants
 //

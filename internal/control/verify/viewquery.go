@@ -27,9 +27,10 @@ type viewQuery struct {
 	relations   map[plan.Target]*relation
 	views       []*relation // in dependency order, so the root is last
 	tables      []rowhash.QueriedTable
-	functions   map[string]*function // by ID, or by text if the script defines it
-	builtIn     []string             // those of their names that PostgreSQL has too
-	renamedRows []plan.RenamedRow    // of all views
+	functions   map[string]*function       // by ID, or by text if the script defines it
+	called      []string                   // the names in all calls
+	builtIn     map[string]rowhash.BuiltIn // those of them that PostgreSQL has
+	renamedRows []plan.RenamedRow          // of all views
 	// doubt says why the view may differ from the database's result although both are right. It may be empty.
 	doubt string
 }
@@ -49,9 +50,9 @@ type relation struct {
 	bound   map[plan.NameList]plan.Target
 	inputs  map[plan.NameList][]string // as in plan.Client.Inputs
 
-	path       []string              // in which to look for the database's functions
-	definition connectors.Definition // zero unless the database defines it
-	calls      map[parser.Expr]*function
+	path       []string                    // in which to look for the database's functions
+	definition connectors.Definition       // zero unless the database defines it
+	calls      map[parser.Expr][]*function // the users' functions that each call may mean
 }
 
 func incomparable(format string, args ...any) error {
@@ -107,7 +108,7 @@ func (q *viewQuery) add(target plan.Target, clock time.Duration) error {
 		return err
 	}
 	for _, t := range parser.NodesOf[*parser.TypeName](r.query) {
-		q.qualifyEnum(t, r.edition)
+		q.resolveType(t, r.edition, 0)
 	}
 	if err := q.addCalls(r); err != nil {
 		return err
@@ -128,10 +129,21 @@ func (q *viewQuery) add(target plan.Target, clock time.Duration) error {
 	return nil
 }
 
-// qualifyEnum gives a type its current schema and spelling, if only one listed type can be meant.
-func (q *viewQuery) qualifyEnum(t *parser.TypeName, edition plan.Edition) {
-	if _, err := t.Type(); err == nil || t.Children != nil {
+// maxDomainDepth ends the search for the base of a domain, which may seem to be the domain itself if their names
+// differ only in case.
+const maxDomainDepth = 16
+
+// resolveType gives an enum its current schema and spelling, and a domain its base, if only one type can be meant.
+func (q *viewQuery) resolveType(t *parser.TypeName, edition plan.Edition, depth int) {
+	_, err := t.Type()
+	isBuiltIn := err == nil && t.Schema == ""
+	if isBuiltIn || t.Defined != nil || t.Children != nil || depth > maxDomainDepth {
 		return
+	}
+	for _, s := range q.plan.Script {
+		if t.Schema == "" && mayDefine(s, t.Name) && q.resolveDomain(t, s.Text, depth) {
+			return
+		}
 	}
 	var found []plan.MirrorDefinition
 	for _, m := range q.plan.Mirrors {
@@ -143,12 +155,32 @@ func (q *viewQuery) qualifyEnum(t *parser.TypeName, edition plan.Edition) {
 			}
 		}
 	}
-	if len(found) == 1 { // The connector refuses a domain.
-		t.Schema, t.Name = found[0].Schema, found[0].Name
-		if enum := found[0].Enum(); enum != nil {
-			t.Defined = &parser.UserType{Type: enum}
-		}
+	if len(found) != 1 {
+		return
 	}
+	t.Schema, t.Name = found[0].Schema, found[0].Name
+	if enum := found[0].Enum(); enum != nil {
+		t.Defined = &parser.UserType{Type: enum}
+	} else {
+		q.resolveDomain(t, found[0].SQL, depth) // The connector refuses a type that is left as it is.
+	}
+}
+
+// resolveDomain reports whether a statement creates the domain t, and if so gives t its base.
+func (q *viewQuery) resolveDomain(t *parser.TypeName, text string, depth int) bool {
+	statements, _ := parser.ParseScript(text)
+	for _, s := range statements {
+		domain, ok := s.(*parser.CreateType)
+		if !ok || domain.Base == nil || !strings.EqualFold(domain.Name[len(domain.Name)-1].Name, t.Name) {
+			continue
+		}
+		for _, part := range parser.NodesOf[*parser.TypeName](domain.Base) {
+			q.resolveType(part, plan.CurrentNames, depth+1)
+		}
+		t.Defined = parser.DomainOver(domain.Base)
+		return true
+	}
+	return false
 }
 
 func (q *viewQuery) describeMirrored(r *relation, target plan.Target) error {
@@ -294,6 +326,9 @@ func (q *viewQuery) restate(db rowhash.Querier, now time.Time, reading parser.Re
 		out.Calls = append(out.Calls, restated.Calls...)
 		out.Fields = append(out.Fields, restated.Fields...)
 		out.Types = append(out.Types, restated.Types...)
+		for _, id := range restated.Functions {
+			out.Functions = append(out.Functions, q.functions[id].definition)
+		}
 		out.ties = cmp.Or(out.ties, restated.Ties)
 		out.hasOpenOrder = out.hasOpenOrder || restated.HasOpenOrder
 	}

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
@@ -81,13 +80,8 @@ func (c *viewComparison) run(ctx context.Context) error {
 		return err
 	}
 	defer db.Close()
-	if names := c.query.functionNames(); names != nil {
-		if c.query.builtIn, err = db.BuiltIn(ctx, names); err != nil {
-			return err
-		}
-		if len(c.query.builtIn) > 0 && slices.Index(c.query.plan.Defaults().SearchPath, "pg_catalog") > 0 {
-			c.query.doubt = "the search path may put another function " + c.query.builtIn[0] + " before the built-in one"
-		}
+	if err := c.query.lookUpFunctions(ctx, db); err != nil {
+		return err
 	}
 	if err := c.align(ctx, db, first.rows); err != nil {
 		return err

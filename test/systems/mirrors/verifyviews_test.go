@@ -115,7 +115,8 @@ func TestVerifyGivesNobodyThePrivilegesOfTheJob(t *testing.T) {
 		code  int
 		want  string
 	}{
-		{"select pg_read_file('PG_VERSION') from orders", 2, "uses the function pg_read_file"},
+		{"select pg_read_file('PG_VERSION') from orders", 2, "may be the built-in function"},
+		{unbound("pg_catalog.pg_read_file('PG_VERSION')"), 2, "uses the function pg_read_file"},
 		{"select o.pg_sleep from (select id as pg_sleep from orders) o", 2, "uses the function pg_sleep"},
 		{unbound("(select rolpassword collate from pg_authid)"), 2, "for a keyword"},
 		{unbound("(table((select 1)), public.people)"), 2, "has no TABLE"},
@@ -160,16 +161,12 @@ func TestVerifyDoubtsOnlyWhatATieExplains(t *testing.T) {
 		create function label(c int) returns text language plpgsql as 'begin return ''#'' || euros(c); end';
 		create function band(c int) returns text language plpgsql as $$ declare n numeric(4, 1) := c / 7.0; m mood; begin
 			if n < 1 then return 'low'; elsif n < 10 then c := c + 1; end if;
-			declare n int := 2; begin c := c * n; end; raise notice '%', n; return concat(n, ' ', $1, label(c), m); end $$;
-		create function number(s text) returns int language plpgsql
-			as 'begin return s::int; exception when others then return 0; end'`)
+			declare n int := 2; begin c := c * n; end; raise notice '%', n; return concat(n, ' ', $1, label(c), m); end $$`)
 	// A declared table has no settings, so Sabot exchanges its days and months.
 	r.more += "create table declared with (" + r.source() + `, table = 'orders');
 		create materialized view exchanged as select (id || '/11/2026')::date from declared;`
 	defer r.start().Kill()
 	r.verifies("exchanged", 1, `"2026-11-01"`)
-	r.send("create materialized view meters.caught as select number(cents::text) from orders")
-	r.verifies("caught", 2, "number, which catches errors")
 	// Sabot and the database may choose other rows here, and an aggregate of them may equal a bound by chance.
 	r.exec(`create table doses (id int primary key, p int, g int, v int);
 		insert into doses values (1, 1, 1, 30), (2, 1, 1, 20), (3, 1, 2, 10);
