@@ -200,6 +200,9 @@ func (k *block) bodyRows(v *invocation) Relation {
 		} else {
 			value = k.as(value, c.Type)
 		}
+		if len(columns) == 1 && v.collation != "" { // The fields of a row do not get the collation of the call.
+			value = k.inCollationOfCall(v.at, v, value)
+		}
 		converted = append(converted, k.define(name, value))
 		r.Outputs[i] = Output{Name: name, Column: converted[i].Name}
 	}

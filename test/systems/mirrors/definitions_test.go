@@ -202,9 +202,11 @@ func testCollationsOfCalls(t *testing.T, server *servertest.Postgres) {
 		create function second(a text, b text) returns bool language sql as $$ select b < 'B' $$;
 		create function word_of(k int) returns text language sql as 'select word from words where id = k';
 		create function label(a text) returns text language sql as $$ select 'a'::text $$;
+		create function labels(a text) returns setof text language sql as $$ select 'a'::text $$;
 		create function own(a text) returns bool language plpgsql as $$ declare b text := 'a'; begin return b < 'B'; end $$`)
 	r.start()
 	r.create("select second(word, 'a'), label(word) < 'B' as first, own(word) from words",
+		"select l < 'B' as listed, labels(word) < 'B' as selected from words, labels(word) l",
 		"select second(name, 'a'), label(name) < 'B' as first, own(name) from users")
 	r.awaitEqual()
 	r.expectError("create materialized view meters.v as select word_of(id) < 'B' from users", "to the default one")
