@@ -97,7 +97,7 @@ func (k *block) inBody(v invocation, asColumns bool, bind func(*block, *invocati
 		if v.args[i].Op == "" {
 			v.args[i] = body.expr(p.Default)
 		}
-		v.args[i] = body.inCollationOfCall(v.at, &v, body.as(v.args[i], p.Type))
+		v.args[i] = body.inCollationOfCall(v.at, &v, body.asInCall(&v, v.args[i], p.Type))
 		arg := v.args[i]
 		isConstant := len(arg.Columns()) == 0 && !arg.CallsExternal()
 		if asColumns && arg.Op != plan.OpCol && !isConstant {
@@ -121,7 +121,7 @@ func (k *block) asResult(at node, e plan.Expr, v *invocation) plan.Expr {
 	if to != nil && !isUntyped(e) && types.IsText(from) && !types.IsText(to) {
 		k.fail(at, sqlstate.InvalidFunction, "the function must return %s, not text: cast the value", types.SQLName(to))
 	}
-	return k.as(e, v.Returns)
+	return k.asInCall(v, e, v.Returns)
 }
 
 // plainBody returns x if the body is SELECT x with exactly one row, and otherwise nil.
@@ -183,7 +183,11 @@ func (k *block) bodyRows(v *invocation) Relation {
 		r = k.limited(&parser.Query{}, r, Page{Limit: 1})
 	}
 	columns := v.Columns
-	if t := k.declaredType(v.Returns); columns == nil && t != nil && (t.ID() != arrow.STRUCT || len(r.Outputs) == 1) {
+	t := k.declaredType(v.Returns)
+	if t == nil && v.Returns != nil && isPolymorphic(v.Returns) && len(r.Outputs) == 1 {
+		t = k.elementTypeIn(v, v.Returns)
+	}
+	if columns == nil && t != nil && (t.ID() != arrow.STRUCT || len(r.Outputs) == 1) {
 		columns = []parser.FunctionParameter{{Type: v.Returns}}
 	}
 	if columns != nil && len(columns) != len(r.Outputs) {
@@ -198,10 +202,13 @@ func (k *block) bodyRows(v *invocation) Relation {
 		if v.IsPLpgSQL && !r.Outputs[i].Untyped {
 			value = k.returned(v.Query, value, v, c.Type)
 		} else {
-			value = k.as(value, c.Type)
+			value = k.asInCall(v, value, c.Type)
 		}
-		if len(columns) == 1 && v.collation != "" { // The fields of a row do not get the collation of the call.
+		switch {
+		case len(columns) == 1 && (v.collation != "" || v.Catalog != nil):
 			value = k.inCollationOfCall(v.at, v, value)
+		case v.Catalog != nil: // The fields of a row get the default collation, not that of the call.
+			value = k.inCollationOfCall(v.at, &invocation{Function: v.Function}, value)
 		}
 		converted = append(converted, k.define(name, value))
 		r.Outputs[i] = Output{Name: name, Column: converted[i].Name}

@@ -295,7 +295,7 @@ func (t *translator) stored(at node, e plan.Expr, name *parser.TypeName, p path)
 func (k *block) returned(at node, e plan.Expr, v *invocation, name *parser.TypeName) plan.Expr {
 	from, to := k.MustTypeOf(e), k.declaredType(name)
 	if to == nil || (types.IsNested(to) && from.ID() == to.ID() && to.ID() != arrow.LIST) {
-		return k.as(e, name)
+		return k.asInCall(v, e, name)
 	}
 	// RETURN QUERY converts nothing. Sabot does not always know which type of text Postgres would infer.
 	isSame := pgcatalog.TypeName(from) == pgcatalog.TypeName(to) ||

@@ -203,13 +203,23 @@ func testCollationsOfCalls(t *testing.T, server *servertest.Postgres) {
 		create function word_of(k int) returns text language sql as 'select word from words where id = k';
 		create function label(a text) returns text language sql as $$ select 'a'::text $$;
 		create function labels(a text) returns setof text language sql as $$ select 'a'::text $$;
+		create function pair(k int) returns table (a text, b int) language sql as 'select word, id from words where id = k';
+		create function words_of(k int) returns setof text language sql as 'select word from words where id = k';
+		create function half(x anyelement) returns anyelement language sql as 'select x / 2.0';
+		create function halves(x anyelement) returns setof anyelement language sql as 'select x / 2.0';
+		create function third(x anyelement) returns anyelement language plpgsql as 'begin return x / 3.0; end';
+		create function ratio(a anycompatible, b anycompatible) returns anycompatible language sql as 'select a / 2';
 		create function own(a text) returns bool language plpgsql as $$ declare b text := 'a'; begin return b < 'B'; end $$`)
 	r.start()
 	r.create("select second(word, 'a'), label(word) < 'B' as first, own(word) from words",
 		"select l < 'B' as listed, labels(word) < 'B' as selected from words, labels(word) l",
-		"select second(name, 'a'), label(name) < 'B' as first, own(name) from users")
+		"select second(name, 'a'), label(name) < 'B' as first, own(name) from users",
+		"select half(id), h, third(id), ratio(id, 0.5)::float8 from users, halves(id) h")
 	r.awaitEqual()
-	r.expectError("create materialized view meters.v as select word_of(id) < 'B' from users", "to the default one")
+	for _, query := range []string{"word_of(id) < 'B' from users", "a < 'B' from users, pair(id)",
+		"a < 'B' from users, words_of(id) a"} {
+		r.expectError("create materialized view meters.v as select "+query, "to the default one")
+	}
 }
 
 // A string that derives from no column has the default collation, in a query and in a view.
