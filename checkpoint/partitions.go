@@ -10,7 +10,7 @@ import (
 const MaxPartitions = 1 << 16
 
 // Several entries per lane let the coordinator rebalance without splitting entries. Each entry has
-// its own references, so from manyEntries on, lanes get fewer.
+// its own references, so from manyEntries on, lanes get only as many as the balance needs.
 const (
 	entriesPerLane = 4
 	minEntries     = 8
@@ -19,10 +19,17 @@ const (
 
 // TargetEntries returns the desired number of partition entries for a stage with this many lanes in
 // total. One entry can cover adjacent partitions, so the manifest's size depends on the lanes only.
-// The result is a multiple of lanes.
+//
+// The result is a power of two, so that a change of the lanes can split entries, but never shifts their
+// bounds. It is large enough that no lane gets more than 1.2 times an even share.
 func TargetEntries(lanes int) int {
 	lanes = max(1, lanes)
-	return max(minEntries, lanes*min(entriesPerLane, (manyEntries+lanes-1)/lanes))
+	for n := minEntries; ; n *= 2 {
+		busiest := (n + lanes - 1) / lanes
+		if n >= min(entriesPerLane*lanes, manyEntries) && 5*busiest*lanes <= 6*n {
+			return n
+		}
+	}
 }
 
 // NewStage returns an empty stage of group 0, with count partitions in at most listed entries.

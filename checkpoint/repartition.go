@@ -31,26 +31,29 @@ func Repartition(manifest *pb.Manifest, n, listed int) error {
 
 // Fits reports whether Fit would leave every stage alone.
 func Fits(manifest *pb.Manifest, listed int) bool {
-	return !slices.ContainsFunc(manifest.Stages, func(st *pb.Stage) bool { return !fits(st, listed) })
+	return !slices.ContainsFunc(manifest.Stages, func(st *pb.Stage) bool {
+		return fittingEntries(manifest, st, listed) != len(st.Partitions)
+	})
 }
 
-func fits(st *pb.Stage, listed int) bool {
-	have, want := len(st.Partitions), min(CountOf(st), listed)
-	if want >= manyEntries { // a lane may have a single entry, and one more would double its load
-		return have%want == 0 && have <= 4*listed
+// fittingEntries returns how many entries a stage should have, if its lanes need listed entries.
+func fittingEntries(manifest *pb.Manifest, st *pb.Stage, listed int) int {
+	most := 4 * listed
+	if len(manifest.Groups) > 1 { // Merging two entries moves one of them, if they have different owners.
+		most = 16 * listed
 	}
-	return 2*have > want && have <= 4*listed
+	return min(max(len(st.Partitions), listed), most, CountOf(st))
 }
 
-// Fit splits or merges the entries of stages that have far fewer or far more than listed, or whose
-// entries many lanes could not share evenly. All groups must restart afterwards.
+// Fit splits the entries of a stage if it has fewer than listed, and merges them if it has far more.
+// All groups must restart afterwards.
 func Fit(manifest *pb.Manifest, listed int) (changed bool) {
 	for _, st := range manifest.Stages {
-		if fits(st, listed) {
+		count, have, want := CountOf(st), len(st.Partitions), fittingEntries(manifest, st, listed)
+		if want == have {
 			continue
 		}
-		count, have := CountOf(st), len(st.Partitions)
-		redivide(st, boundsOf(count, listed))
+		redivide(st, boundsOf(count, want))
 		setCount(st, count)
 		changed = changed || len(st.Partitions) != have
 	}

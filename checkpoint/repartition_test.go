@@ -208,12 +208,12 @@ func TestFitOfManyEntries(t *testing.T) {
 		}
 	}
 	dropUnreferenced(manifest)
-	if !Fit(manifest, 24) {
+	if !Fit(manifest, 2) {
 		t.Fatal("nothing has changed")
 	}
 	st := manifest.Stages[0]
-	if len(st.Partitions) != 24 || CountOf(st) != 4096 {
-		t.Errorf("%d entries for %d partitions, want 24 for 4096", len(st.Partitions), CountOf(st))
+	if len(st.Partitions) != 32 || CountOf(st) != 4096 {
+		t.Errorf("%d entries for %d partitions, want 32 for 4096", len(st.Partitions), CountOf(st))
 	}
 	for _, p := range st.Partitions {
 		if len(p.Refs) != 50 {

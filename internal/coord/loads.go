@@ -2,6 +2,7 @@ package coord
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 
 	"github.com/sabot-stream/sabot/checkpoint"
@@ -14,7 +15,7 @@ type loads map[laneKey]float64
 const (
 	// minBusy is how busy at least one lane must be for partitions to be assigned by load.
 	minBusy = 0.5
-	// slack is the hysteresis: how far a group may exceed its quota before it loses partitions.
+	// slack is the hysteresis: how far a group's load may be from its quota before partitions move.
 	slack = 0.25
 	// minLoad is a partition's minimum weight relative to the average, which spreads idle
 	// partitions.
@@ -66,26 +67,48 @@ func (l loads) of(st *pb.Stage) []float64 {
 	return out
 }
 
-// divideByLoad lets each group keep items up to its quota plus slack, and places the rest by greedy
-// longest-processing-time scheduling: the heaviest item goes to the least loaded group.
+// divideByLoad places the items without a live owner by longest-processing-time scheduling. It then moves
+// single items from heavy groups to the lightest one, until all are within slack of their quota. A group
+// that had no items gets its whole quota: the others would be within slack even if it got nothing.
 func divideByLoad(items []owned, load []float64, live []uint32) {
-	quota := 0.0
-	for _, x := range load {
-		quota += x / float64(len(live))
-	}
-	has := map[uint32]float64{}
-	var left []int
+	quota, has := 0.0, map[uint32]float64{}
+	var orphans []int
 	for i, g := range items {
-		if slices.Contains(live, *g) && (has[*g] == 0 || has[*g]+load[i] <= (1+slack)*quota) {
+		quota += load[i] / float64(len(live))
+		if slices.Contains(live, *g) {
 			has[*g] += load[i]
 		} else {
-			left = append(left, i)
+			orphans = append(orphans, i)
 		}
 	}
-	slices.SortStableFunc(left, func(a, b int) int { return cmp.Compare(load[b], load[a]) })
-	for _, i := range left {
-		g := slices.MinFunc(live, func(a, b uint32) int { return cmp.Compare(has[a], has[b]) })
-		*items[i] = g
-		has[g] += load[i]
+	had := maps.Clone(has)
+	lightest := func() uint32 {
+		return slices.MinFunc(live, func(a, b uint32) int { return cmp.Compare(has[a], has[b]) })
+	}
+	slices.SortStableFunc(orphans, func(a, b int) int { return cmp.Compare(load[b], load[a]) })
+	for _, i := range orphans {
+		*items[i] = lightest()
+		has[*items[i]] += load[i]
+	}
+	for range items {
+		to, best := lightest(), -1
+		isHungry := had[to] == 0 || has[to] < (1-slack)*quota
+		for i, from := range items {
+			// Without a margin, noise in the loads would swap the roles of two groups.
+			isGain := has[to]+(1+slack)*load[i] < has[*from]
+			if !isGain || (!isHungry && has[*from] <= (1+slack)*quota) {
+				continue
+			}
+			// Among equals, the last item goes, so that adjacent items stay together.
+			if best < 0 || cmp.Or(cmp.Compare(has[*from], has[*items[best]]), cmp.Compare(load[i], load[best])) >= 0 {
+				best = i
+			}
+		}
+		if best < 0 {
+			return
+		}
+		has[*items[best]] -= load[best]
+		has[to] += load[best]
+		*items[best] = to
 	}
 }

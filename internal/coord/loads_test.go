@@ -20,8 +20,10 @@ func TestDivideByLoad(t *testing.T) {
 		"small differences": {[]uint32{0, 0, 1, 1}, []float64{.25, .2, .2, .2}, []uint32{0, 1}, []uint32{0, 0, 1, 1}},
 		"a hot one": {[]uint32{0, 0, 0, 1, 1, 1}, []float64{.9, .1, .1, .1, .1, .1}, []uint32{0, 1},
 			[]uint32{0, 1, 1, 1, 1, 1}},
-		"a worker joins":     {[]uint32{0, 0, 0, 0}, []float64{.2, .2, .2, .2}, []uint32{0, 1}, []uint32{0, 0, 1, 1}},
-		"a worker has left":  {[]uint32{0, 2, 1, 2}, []float64{.4, .3, .1, .2}, []uint32{0, 1}, []uint32{0, 1, 1, 0}},
+		"a worker joins":    {[]uint32{0, 0, 0, 0}, []float64{.2, .2, .2, .2}, []uint32{0, 1}, []uint32{0, 0, 1, 1}},
+		"a worker has left": {[]uint32{0, 2, 1, 2}, []float64{.4, .3, .1, .2}, []uint32{0, 1}, []uint32{0, 1, 1, 0}},
+		"a worker joins many": {[]uint32{0, 0, 0, 1, 1, 1, 2, 2, 2, 3, 3, 3}, slices.Repeat([]float64{.3}, 12),
+			[]uint32{0, 1, 2, 3, 4}, []uint32{0, 0, 0, 1, 1, 1, 2, 2, 4, 3, 3, 4}},
 		"more than there is": {[]uint32{0}, []float64{1}, []uint32{0, 1, 2}, []uint32{0}},
 	} {
 		owners := slices.Clone(c.owners)
