@@ -134,8 +134,7 @@ func (s *Store) consistentVersion(v Version) (_ Version, committed uint64) {
 func (s *Store) openAll(p *part, refs []Ref, segs map[segmentID]*openSegment) error {
 	spans := make([]Span, len(refs))
 	for i, r := range refs {
-		n := r.tail()
-		spans[i] = r.span(r.Length-n, n)
+		spans[i] = r.TailSpan()
 	}
 	tails, err := s.o.Fetch(spans)
 	if err != nil {
@@ -153,6 +152,26 @@ func (s *Store) openAll(p *part, refs []Ref, segs map[segmentID]*openSegment) er
 		}
 	}
 	return nil
+}
+
+// TailSpan returns the span of the segment's filter, index and footer.
+func (r Ref) TailSpan() Span { return r.span(r.Length-r.tail(), r.tail()) }
+
+// BlockSpan returns the span of the blocks that may have rows within the bounds of r. It reads TailSpan.
+func (r Ref) BlockSpan(fetch Fetch) (Span, error) {
+	tail, err := fetch.One(r.TailSpan())
+	if err != nil {
+		return Span{}, err
+	}
+	seg, err := r.openTail(tail, fetch)
+	if err != nil {
+		return Span{}, err
+	}
+	requests := seg.Requests(r.Bounds.Lo, r.Bounds.Hi, r.Length)
+	if requests.Done() {
+		return r.span(0, 0), nil
+	}
+	return r.span(requests.Next()), nil
 }
 
 // openTail opens a segment from its last bytes, and fetches the index if they lack it.

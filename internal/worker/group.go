@@ -83,7 +83,7 @@ func startGroup(ctx context.Context, res *resources, a *pb.Assignment) (*group, 
 	g.goroutines.Go(func() { g.serveManifests(ctx) })
 	g.goroutines.Go(func() { g.compactor.serve(ctx, g.compactor.quick) })
 	g.goroutines.Go(func() { g.compactor.serve(ctx, g.compactor.long) })
-	keeper := &cacheKeeper{fetcher: res.cfg.Fetch, group: id, warms: res.cfg.Warm}
+	keeper := &cacheKeeper{fetcher: res.cfg.Fetch, scan: res.storage.scan(ctx), group: id, warms: res.cfg.Warm}
 	g.goroutines.Go(func() { keeper.serve(ctx, g.toCache) })
 	g.goroutines.Go(func() { res.cfg.Guard.Watch(ctx, g.fail) })
 	if w := lane.NewWatchdog(lanes, res.cfg.Graph.Plan); w != nil {
