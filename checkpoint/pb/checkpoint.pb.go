@@ -451,14 +451,16 @@ type Manifest struct {
 	ViewLogs             []*ViewLog    `protobuf:"bytes,400,rep,name=view_logs,json=viewLogs,proto3" json:"view_logs,omitempty"` // one for each materialized view that readers can see
 	// If this is set, the stored manifest lacks the fields that Definition has. Unset in the copy for a pin,
 	// and until the first commit of a run, a restore or a clone.
-	Definition    *DefinitionRef `protobuf:"bytes,420,opt,name=definition,proto3" json:"definition,omitempty"`
-	Build         *Build         `protobuf:"bytes,440,opt,name=build,proto3" json:"build,omitempty"`       // unset: every result is complete
-	Copying       []string       `protobuf:"bytes,96,rep,name=copying,proto3" json:"copying,omitempty"`    // the sources whose rows are not a state of their tables; see ReportCopy
-	Instance      *Instance      `protobuf:"bytes,500,opt,name=instance,proto3" json:"instance,omitempty"` // unset until the first start of a clone
-	Results       []*Result      `protobuf:"bytes,520,rep,name=results,proto3" json:"results,omitempty"`   // the views, the sinks and the tables of mirrors
-	Losses        *Losses        `protobuf:"bytes,521,opt,name=losses,proto3" json:"losses,omitempty"`     // unset: the run has had none
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Definition *DefinitionRef `protobuf:"bytes,420,opt,name=definition,proto3" json:"definition,omitempty"`
+	Build      *Build         `protobuf:"bytes,440,opt,name=build,proto3" json:"build,omitempty"`       // unset: every result is complete
+	Copying    []string       `protobuf:"bytes,96,rep,name=copying,proto3" json:"copying,omitempty"`    // the sources whose rows are not a state of their tables; see ReportCopy
+	Instance   *Instance      `protobuf:"bytes,500,opt,name=instance,proto3" json:"instance,omitempty"` // unset until the first start of a clone
+	Results    []*Result      `protobuf:"bytes,520,rep,name=results,proto3" json:"results,omitempty"`   // the views, the sinks and the tables of mirrors
+	Losses     *Losses        `protobuf:"bytes,521,opt,name=losses,proto3" json:"losses,omitempty"`     // unset: the run has had none
+	// The number of workers that the last coordinator of a cluster has advised; 0: none yet.
+	AdvisedWorkers uint32 `protobuf:"varint,522,opt,name=advised_workers,json=advisedWorkers,proto3" json:"advised_workers,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Manifest) Reset() {
@@ -902,6 +904,13 @@ func (x *Manifest) GetLosses() *Losses {
 		return x.Losses
 	}
 	return nil
+}
+
+func (x *Manifest) GetAdvisedWorkers() uint32 {
+	if x != nil {
+		return x.AdvisedWorkers
+	}
+	return 0
 }
 
 // Result is the record of a materialized view or a sink.
@@ -9777,9 +9786,11 @@ type Load struct {
 	KeySamples   []*KeySample   `protobuf:"bytes,7,rep,name=key_samples,json=keySamples,proto3" json:"key_samples,omitempty"` // only if the job has several groups
 	RetainedLogs []*RetainedLog `protobuf:"bytes,510,rep,name=retained_logs,json=retainedLogs,proto3" json:"retained_logs,omitempty"`
 	// Since its previous Load, the group has processed rows, read or written state, or published rows.
-	Advanced      bool `protobuf:"varint,8,opt,name=advanced,proto3" json:"advanced,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Advanced        bool  `protobuf:"varint,8,opt,name=advanced,proto3" json:"advanced,omitempty"`
+	CacheBytes      int64 `protobuf:"varint,9,opt,name=cache_bytes,json=cacheBytes,proto3" json:"cache_bytes,omitempty"`                   // size of the worker's disk cache; 0: it has none
+	WorkingSetBytes int64 `protobuf:"varint,10,opt,name=working_set_bytes,json=workingSetBytes,proto3" json:"working_set_bytes,omitempty"` // the state that the group keeps reading, which may exceed the cache
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *Load) Reset() {
@@ -9873,6 +9884,20 @@ func (x *Load) GetAdvanced() bool {
 		return x.Advanced
 	}
 	return false
+}
+
+func (x *Load) GetCacheBytes() int64 {
+	if x != nil {
+		return x.CacheBytes
+	}
+	return 0
+}
+
+func (x *Load) GetWorkingSetBytes() int64 {
+	if x != nil {
+		return x.WorkingSetBytes
+	}
+	return 0
 }
 
 // RetainedLog is a connectors.RetainedLog.
@@ -10505,7 +10530,7 @@ var File_checkpoint_pb_checkpoint_proto protoreflect.FileDescriptor
 
 const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\n" +
-	"\x1echeckpoint/pb/checkpoint.proto\x12\x13sabot.checkpoint.v1\"\xca\x13\n" +
+	"\x1echeckpoint/pb/checkpoint.proto\x12\x13sabot.checkpoint.v1\"\xf4\x13\n" +
 	"\bManifest\x12\x16\n" +
 	"\x06format\x18\x01 \x01(\rR\x06format\x12\x10\n" +
 	"\x03job\x18\x02 \x01(\tR\x03job\x12\x10\n" +
@@ -10572,7 +10597,8 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\acopying\x18` \x03(\tR\acopying\x12:\n" +
 	"\binstance\x18\xf4\x03 \x01(\v2\x1d.sabot.checkpoint.v1.InstanceR\binstance\x126\n" +
 	"\aresults\x18\x88\x04 \x03(\v2\x1b.sabot.checkpoint.v1.ResultR\aresults\x124\n" +
-	"\x06losses\x18\x89\x04 \x01(\v2\x1b.sabot.checkpoint.v1.LossesR\x06lossesJ\x04\b_\x10`J\x06\b\xb9\x03\x10\xba\x03\"\xf3\x02\n" +
+	"\x06losses\x18\x89\x04 \x01(\v2\x1b.sabot.checkpoint.v1.LossesR\x06losses\x12(\n" +
+	"\x0fadvised_workers\x18\x8a\x04 \x01(\rR\x0eadvisedWorkersJ\x04\b_\x10`J\x06\b\xb9\x03\x10\xba\x03\"\xf3\x02\n" +
 	"\x06Result\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x06R\x02id\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12\x1a\n" +
@@ -11433,7 +11459,7 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\bLOST_LOG\x10\n" +
 	"\x12\x11\n" +
 	"\rDAMAGED_STATE\x10\v\x12\x16\n" +
-	"\x12CHANGED_DEFINITION\x10\f\"\xab\x03\n" +
+	"\x12CHANGED_DEFINITION\x10\f\"\xf8\x03\n" +
 	"\x04Load\x126\n" +
 	"\x06splits\x18\x01 \x03(\v2\x1e.sabot.checkpoint.v1.SplitLoadR\x06splits\x123\n" +
 	"\x05lanes\x18\x02 \x03(\v2\x1d.sabot.checkpoint.v1.LaneLoadR\x05lanes\x12%\n" +
@@ -11444,7 +11470,11 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\vkey_samples\x18\a \x03(\v2\x1e.sabot.checkpoint.v1.KeySampleR\n" +
 	"keySamples\x12F\n" +
 	"\rretained_logs\x18\xfe\x03 \x03(\v2 .sabot.checkpoint.v1.RetainedLogR\fretainedLogs\x12\x1a\n" +
-	"\badvanced\x18\b \x01(\bR\badvanced\"i\n" +
+	"\badvanced\x18\b \x01(\bR\badvanced\x12\x1f\n" +
+	"\vcache_bytes\x18\t \x01(\x03R\n" +
+	"cacheBytes\x12*\n" +
+	"\x11working_set_bytes\x18\n" +
+	" \x01(\x03R\x0fworkingSetBytes\"i\n" +
 	"\vRetainedLog\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12\x16\n" +
 	"\x06holder\x18\x02 \x01(\tR\x06holder\x12\x14\n" +

@@ -99,7 +99,8 @@ func (m *Machine) stopTimedOut() {
 // mustCommit reports whether a change is waiting for the next manifest.
 func (m *Machine) mustCommit(now time.Time) bool {
 	listed := m.open == nil && len(m.listings) > 0
-	return m.complete() || m.restartDue() || m.reassignDue(now) || listed || m.pinsDue() || m.damage != nil
+	hasNews := m.damage != nil || m.needed != 0
+	return m.complete() || m.restartDue() || m.reassignDue(now) || listed || m.pinsDue() || hasNews
 }
 
 // nextManifest returns the next manifest to commit, or nil if nothing changes.
@@ -132,9 +133,10 @@ func (m *Machine) nextManifest(now time.Time) (*pb.Manifest, commitInFlight) {
 	}
 	m.record(body, &c, now)
 	verified := m.recordDamage(body)
+	advised := m.recordAdvice(body)
 	c.pack = m.moveInline(body)
 	// Pins come last, because they capture the final list of objects.
-	if pinned := m.pin(body, &c, now); !c.applied && !c.restart && !pinned && !listed && !verified {
+	if pinned := m.pin(body, &c, now); !c.applied && !c.restart && !pinned && !listed && !verified && !advised {
 		return nil, c
 	}
 	// An open checkpoint and compactions hold back the floor: their objects must not be deleted.

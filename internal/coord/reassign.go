@@ -139,6 +139,22 @@ func (m *Machine) Rescale(n int, now time.Time) error {
 	return nil
 }
 
+// Advise commits the number of workers that the job needs, so that the next coordinator starts from it.
+func (m *Machine) Advise(workers int, now time.Time) {
+	m.needed = uint32(workers)
+	m.advance(now)
+}
+
+// recordAdvice puts a pending number of workers into the next manifest, and reports whether that changes it.
+func (m *Machine) recordAdvice(body *pb.Manifest) (changed bool) {
+	changed = m.needed != 0 && m.needed != body.AdvisedWorkers
+	if changed {
+		body.AdvisedWorkers = m.needed
+	}
+	m.needed = 0
+	return changed
+}
+
 // startSingle is the fast path for the first worker of a term. If it is alone and the committed
 // assignment suits it, it starts without a rebalancing commit.
 func (m *Machine) startSingle(now time.Time) {

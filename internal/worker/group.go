@@ -59,6 +59,7 @@ func startGroup(ctx context.Context, res *resources, a *pb.Assignment) (*group, 
 		return nil, err
 	}
 	clock := res.cfg.Clock
+	res.cfg.Fetch.ResetWorkingSet()
 	g := &group{
 		id:        id,
 		startRows: checkpoint.RowsRead(manifest),
@@ -303,6 +304,8 @@ func (g *group) load(now time.Time) *pb.Load {
 	l.SnapshotPhase = g.phases.current()
 	work := g.work()
 	l.Advanced, g.lastWork = work != g.lastWork, work
+	l.CacheBytes = g.res.cfg.Fetch.CacheBytes()
+	l.WorkingSetBytes = g.res.cfg.Fetch.WorkingSet()
 	l.Outage, l.OutageUs = g.res.outage(now)
 	l.Outages = append(l.Outages, g.res.retries.sinks(now)...)
 	return l

@@ -9,7 +9,7 @@
 // To avoid flapping, the result at most doubles each minute, and falls only to the maximum of a
 // ten-minute stabilization window (see Limits.Settle). It is frozen during a rebalance and while
 // measurements are missing. Workers that have not raised the job's rate are taken back; see
-// gainCheck.
+// gainCheck. The result is never so low that the workers could not cache the state that they keep reading.
 //
 // Decide is a pure function, and Tracker feeds it. An external autoscaler acts on the result.
 package scaling
@@ -65,6 +65,36 @@ type Facts struct {
 	Partial    bool          // a source is unreachable, so Arrival and Lag may be too low
 	Idle       bool          // the workers have too little to do for PerWorker to be measured
 	Behind     bool          // the job reads as fast as it can
+	IsWarm     bool          // the workers have had time to fill their caches
+	Caching    Caching
+}
+
+// Caching compares the state of a job with the disk caches of its workers, in bytes.
+type Caching struct {
+	PerWorker  int64 // size of one cache; 0: the workers have none
+	State      int64
+	WorkingSet int64 // the part of State that the workers keep reading from their caches or the bucket
+}
+
+// workersFor returns how many workers can cache some bytes. A quarter of each cache is left for compactions.
+func (c Caching) workersFor(bytes int64) int {
+	if c.PerWorker == 0 {
+		return 0
+	}
+	return int(math.Ceil(float64(min(bytes, c.State)) / (0.75 * float64(c.PerWorker))))
+}
+
+// leastToCache returns the fewest workers with which lookups would not turn into requests to the bucket.
+func leastToCache(f Facts, now int) int {
+	least := f.Caching.workersFor(f.Caching.WorkingSet)
+	if !f.IsWarm { // After a restart, workers read much of their state once.
+		least = min(least, now)
+	}
+	if f.Arrival > 0 {
+		// The working set omits what is in memory. Halving the workers reveals it before they are too few.
+		least = max(least, min(f.Caching.workersFor(f.Caching.State), (now+1)/2))
+	}
+	return min(least, f.Partitions)
 }
 
 // Reason explains a decision.
@@ -85,12 +115,13 @@ const (
 	KeyLimited                     // more would not help: a hot key is the limit
 	NoGain                         // more would not help: something that the workers share is the limit
 	PartitionLimited               // more would not help: each worker has only one split or partition
+	CacheLimited                   // fewer would keep up, but could not cache the state that the job reads
 )
 
 // String returns the reason as it appears in /v1/scaling.
 func (r Reason) String() string {
 	return [...]string{"steady", "up", "up-limited", "up-waits", "down", "down-waits", "moving", "stale",
-		"unknown-rate", "single-split", "hot-key", "no-gain", "few-partitions"}[r]
+		"unknown-rate", "single-split", "hot-key", "no-gain", "few-partitions", "large-state"}[r]
 }
 
 // Frozen reports whether the number was left unchanged for lack of measurements.
@@ -133,14 +164,20 @@ func Decide(l Limits, f Facts, p Past) Decision {
 		return d
 	}
 	d.Required = required(l, f)
-	d.Wanted = l.bound(Snap(d.Required, max(1, f.Partitions)))
+	forLoad := l.bound(Snap(d.Required, max(1, f.Partitions)))
+	forState := l.bound(leastToCache(f, now))
+	d.Wanted = max(forLoad, forState)
+	ceiling = max(ceiling, forState) // These workers need not raise the rate to be of use.
 	switch {
 	case f.Partial && d.Wanted < now:
 		return Decision{Workers: now, Wanted: now, Reason: Stale}
-	case p.Ceiling.Limit != Steady && d.Wanted >= ceiling:
+	case p.Ceiling.Limit != Steady && forLoad >= ceiling:
 		return Decision{Workers: ceiling, Wanted: ceiling, Required: d.Required, Reason: p.Ceiling.Limit}
 	case f.Behind && d.Wanted == now && now >= f.Partitions && d.Required > float64(now):
 		d.Reason = PartitionLimited
+		return d
+	case d.Wanted == now && forState > forLoad:
+		d.Reason = CacheLimited
 		return d
 	}
 	return p.step(l, d, now, min(ceiling, l.bound(upMost*max(1, f.Workers))), f.At)

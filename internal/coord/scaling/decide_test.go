@@ -17,6 +17,7 @@ func TestDecide(t *testing.T) {
 		f(&x)
 		return x
 	}
+	caching := func(workingSet int64) Caching { return Caching{PerWorker: 100, State: 1000, WorkingSet: workingSet} }
 	calm := Past{Workers: 4, Raised: noon.Add(-time.Hour), Highest: 4, Full: true}
 	tests := map[string]struct {
 		limits Limits
@@ -52,6 +53,16 @@ func TestDecide(t *testing.T) {
 			past: Past{Workers: 4, Highest: 2}, want: Decision{4, 2, 2, DownWaits}},
 		"more wanted recently": {facts: with(func(f *Facts) { f.Arrival = 1500 }), past: calm,
 			want: Decision{4, 2, 2, DownWaits}},
+		"fewer could not cache the working set": {facts: with(func(f *Facts) { f.Arrival, f.Caching = 700, caching(290) }),
+			past: Past{Workers: 4, Highest: 1, Full: true}, want: Decision{4, 4, 700. / 750, CacheLimited}},
+		"the working set outgrows the caches": {facts: with(func(f *Facts) { f.IsWarm, f.Caching = true, caching(440) }),
+			past: Past{Workers: 4, Ceiling: Ceiling{4, NoGain}}, want: Decision{6, 6, 4, Up}},
+		"the first reads after a restart": {facts: with(func(f *Facts) { f.Caching = caching(440) }), past: calm,
+			want: Decision{4, 4, 4, Steady}},
+		"large state that memory may hide": {facts: with(func(f *Facts) { f.Arrival, f.Caching = 700, caching(0) }),
+			past: Past{Workers: 4, Highest: 1, Full: true}, want: Decision{2, 2, 700. / 750, Down}},
+		"large state without input": {facts: with(func(f *Facts) { f.Arrival, f.Caching = 0, caching(0) }),
+			past: Past{Workers: 4, Highest: 1, Full: true}, want: Decision{1, 1, 0, Down}},
 		"partitions move": {facts: with(func(f *Facts) { f.Moving, f.Arrival = true, 9000 }),
 			past: calm, want: Decision{4, 4, 0, Moving}},
 		"no measurements": {facts: with(func(f *Facts) { f.Stale, f.Arrival, f.Workers = true, 0, 0 }), past: calm,

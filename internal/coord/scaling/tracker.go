@@ -39,6 +39,7 @@ type Sample struct {
 	Moving     bool
 	Stale      bool
 	Partial    bool // as in Facts
+	Caching    Caching
 }
 
 // Status is a decision with the measurements behind it.
@@ -72,6 +73,13 @@ type minute struct {
 // NewTracker returns a Tracker without measurements.
 func NewTracker(l Limits) *Tracker { return &Tracker{limits: l} }
 
+// Resume continues from the last decision of another Tracker. The workers that are connected at the start
+// say nothing about the need: in a rollout, they are either still starting or there twice.
+func (t *Tracker) Resume(workers int) { t.workers = workers }
+
+// Decided returns the last decision, or 0 if Observe has so far only repeated the number of running workers.
+func (t *Tracker) Decided() int { return t.workers }
+
 // Observe adds a sample and returns the decision for it. Samples must be in order of time.
 func (t *Tracker) Observe(s Sample) Status {
 	t.noteMove(s)
@@ -86,6 +94,7 @@ func (t *Tracker) Observe(s Sample) Status {
 		Stale:      s.Stale,
 		Partial:    s.Partial,
 		PerWorker:  t.rate,
+		Caching:    s.Caching,
 	}
 	if s.Partial { // Workers cannot show a gain without their input.
 		t.since = s.At
@@ -99,6 +108,7 @@ func (t *Tracker) Observe(s Sample) Status {
 		f.Arrival = r.arrival
 		f.PerWorker = t.rate
 		f.Behind = r.isBehind
+		f.IsWarm = r.age >= t.limits.trial()
 		f.Idle = t.rate == 0 && !r.hasWork
 		if r.isUnknown() {
 			f.PerWorker = 0

@@ -39,17 +39,29 @@ func NewAdvisor(l scaling.Limits, c clock.Clock) *Advisor {
 	return &Advisor{clock: c, tracker: scaling.NewTracker(l)}
 }
 
-// Run samples the load until ctx is canceled.
+// Run samples the load until ctx is canceled. It stores each decision in the manifest, from which the advisor of
+// the next leader resumes.
 func (a *Advisor) Run(ctx context.Context, d *coord.Driver) {
 	for {
 		if st, err := d.Status(ctx); err == nil {
-			sample, lag := SampleOf(st, a.clock.Now())
-			a.last.Store(&measurement{a.tracker.Observe(sample), lag})
+			a.observe(st)
+			if n := a.tracker.Decided(); n != 0 && n != int(st.Manifest.AdvisedWorkers) {
+				// If the term has ended, the next one commits the number.
+				_ = d.Do(ctx, func(m *coord.Machine, now time.Time) { m.Advise(n, now) })
+			}
 		}
 		if a.clock.Sleep(ctx, sampleInterval) != nil {
 			return
 		}
 	}
+}
+
+func (a *Advisor) observe(st coord.Status) {
+	if a.last.Load() == nil {
+		a.tracker.Resume(int(st.Manifest.AdvisedWorkers))
+	}
+	sample, lag := SampleOf(st, a.clock.Now())
+	a.last.Store(&measurement{a.tracker.Observe(sample), lag})
 }
 
 // SampleOf returns the scaling model's input and the highest source lag, or -1 if the lag is
@@ -76,6 +88,8 @@ func SampleOf(st coord.Status, now time.Time) (scaling.Sample, time.Duration) {
 		}
 		s.Stale = s.Stale || w.Load == nil || w.LoadAge > scaling.StaleAfter
 		s.Queued = s.Queued || (w.OpenFor > slowBarrier && w.Load.GetSnapshotPhase() == "align")
+		s.Caching.PerWorker = max(s.Caching.PerWorker, w.Load.GetCacheBytes())
+		s.Caching.WorkingSet += w.Load.GetWorkingSetBytes()
 		busiest := 0.0 // the busiest lane limits its worker
 		for _, l := range w.Load.GetLanes() {
 			busiest = max(busiest, l.Busy)
@@ -86,6 +100,9 @@ func SampleOf(st coord.Status, now time.Time) (scaling.Sample, time.Duration) {
 			}
 		}
 		s.Busy += busiest
+	}
+	if s.Caching.PerWorker > 0 {
+		s.Caching.State = checkpoint.StateBytes(st.Manifest)
 	}
 	// Parallelism is capped by the number of open splits or of partitions, whichever is higher.
 	for _, x := range st.Splits {

@@ -72,6 +72,8 @@ type Fetcher struct {
 	budget  *budget
 	ahead   *readahead.Budget
 	scratch sync.Pool // of *[]byte, each one page long
+	clock   clock.Clock
+	working workingSet
 
 	mu         sync.Mutex
 	flights    map[flightKey]*flight
@@ -106,6 +108,7 @@ func New(b objstore.Bucket, o Options) *Fetcher {
 	f := &Fetcher{
 		bucket:    b,
 		cache:     o.Cache,
+		clock:     o.Clock,
 		rules:     planner{gap: gap, maxBytes: most},
 		budget:    newBudget(o.InFlight, o.Bytes, o.PerSecond, o.Clock),
 		ahead:     readahead.NewBudget(cmp.Or(o.ReadAhead, readahead.DefaultBudget)),
@@ -117,6 +120,7 @@ func New(b objstore.Bucket, o Options) *Fetcher {
 	if o.LimitGaps && b.Limits().Remote {
 		f.rules.freeBytes = tripBytes
 	}
+	f.ResetWorkingSet()
 	f.more = sync.NewCond(&f.mu)
 	if f.cache != nil {
 		// The cache stores pages, so a long range must be split at page boundaries.
@@ -175,6 +179,9 @@ func (f *Fetcher) fetch(ctx context.Context, ranges []Range, keep bool, download
 		asked += r.N
 	}
 	f.asked.Add(asked)
+	if keep && f.cache != nil {
+		f.working.add(ranges, f.rules.page, f.clock.Now())
+	}
 	out := make([][]byte, len(ranges))
 	missing := f.lookUp(ranges, out)
 	if len(missing) == 0 {
@@ -216,6 +223,7 @@ func (f *Fetcher) Forget(ranges ...Range) {
 			}
 			f.mu.Unlock()
 			f.cache.Drop(r.Object, page)
+			f.working.forget(r.Object, page)
 		}
 	}
 }

@@ -20,6 +20,7 @@ import (
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/structs"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/callback"
 	"github.com/sabot-stream/sabot/internal/base/clock"
@@ -211,6 +212,32 @@ func TestScalingHoldsAfterATakeover(t *testing.T) {
 			if d := scalingDecision(t, a); d.Workers != 3 || d.Present != 3 || !d.Stale {
 				t.Errorf("before any worker has reconnected: %+v, want the three that had shares, marked stale", d)
 			}
+		}
+	})
+}
+
+// In a rollout, the new workers first are too few, and then overlap with the old ones.
+func TestAdviceSurvivesARollout(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := slowCluster(t, 60)
+		p := c.Coordinator()
+		old := []*runtest.Process{c.Worker("one"), c.Worker("two")}
+		_, end := autoscaler(c, p, scaling.Limits{})
+		c.Wait(p, "the first advice", func(m *pb.Manifest) bool { return m.AdvisedWorkers == 2 })
+		end()
+		for _, x := range append(old, p) {
+			x.Kill()
+		}
+		for _, name := range []string{"a", "b", "c", "d"} { // Each coordinator inherits the groups of its predecessor.
+			c.Worker(name)
+			p = c.Coordinator()
+			a, end := autoscaler(c, p, scaling.Limits{})
+			time.Sleep(20 * time.Second)
+			if d := scalingDecision(t, a); d.Workers != 2 || d.Present != int(name[0]-'a')+1 {
+				t.Errorf("after worker %s has joined: %+v, want 2 workers", name, d)
+			}
+			end()
+			p.Kill()
 		}
 	})
 }
