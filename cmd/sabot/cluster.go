@@ -80,8 +80,8 @@ func (c coordinator) call(ctx context.Context, f func(context.Context, *control.
 		c.Coordinator = defaultCoordinators
 	}
 	var errs []error
-	for _, addr := range c.Coordinator {
-		err := c.callOne(ctx, addr, f)
+	for _, target := range control.Resolve(ctx, c.Coordinator) {
+		err := c.callOne(ctx, target, f)
 		_, fromLeader := errors.AsType[*control.LeaderError](err)
 		if err == nil || fromLeader || sabot.KindOf(err) == sabot.Invalid {
 			return err
@@ -96,8 +96,9 @@ func (c coordinator) call(ctx context.Context, f func(context.Context, *control.
 	return errors.Join(append(errs, errNoCoordinator)...)
 }
 
-func (c coordinator) callOne(ctx context.Context, addr string, f func(context.Context, *control.Client) error) error {
-	client, err := control.Dial(addr, c.Security)
+func (c coordinator) callOne(ctx context.Context, target control.Target,
+	f func(context.Context, *control.Client) error) error {
+	client, err := target.Dial(c.Security)
 	if err != nil {
 		return err
 	}
@@ -108,7 +109,7 @@ func (c coordinator) callOne(ctx context.Context, addr string, f func(context.Co
 		err = control.ConvertError(f(ctx, client))
 	}
 	if err != nil {
-		return fmt.Errorf("ask the coordinator at %s: %w", addr, err)
+		return fmt.Errorf("ask the coordinator at %s: %w", target, err)
 	}
 	return nil
 }
@@ -232,7 +233,7 @@ func (c stopCmd) stopWaiting(ctx context.Context, req *controlpb.StopRequest) bo
 		_, err := client.Stop(ctx, req)
 		return err
 	}
-	return ok && c.Cluster.callOne(ctx, addr, stop) == nil
+	return ok && c.Cluster.callOne(ctx, control.Target{Addr: addr}, stop) == nil
 }
 
 type rescaleCmd struct {

@@ -44,7 +44,7 @@ type Client struct {
 func (c *Client) Close() error { return c.conn.Close() }
 
 // Dial returns a client for the coordinator at an address. It makes no request.
-func Dial(addr string, sec Security) (*Client, error) {
+func Dial(addr string, sec Security, more ...grpc.DialOption) (*Client, error) {
 	target := "passthrough:///" + addr
 	if strings.HasPrefix(addr, socketScheme) { // the permissions of its folder protect it
 		target, sec = addr, Security{PlainToken: true}
@@ -60,7 +60,7 @@ func Dial(addr string, sec Security) (*Client, error) {
 			Timeout:             pingTimeout,
 			PermitWithoutStream: true,
 		}))
-	conn, err := grpc.NewClient(target, opts...)
+	conn, err := grpc.NewClient(target, append(opts, more...)...)
 	if err != nil {
 		return nil, base.WithKind(base.Invalid, fmt.Errorf("coordinator address %q: %w", addr, err))
 	}
@@ -79,6 +79,10 @@ type Conn struct {
 // machine that is down may not even refuse a connection. It fails once every address has failed.
 // Until then it redials, so that it neither abandons a slow leader nor overlooks a new one.
 func Connect(ctx context.Context, addrs []string, sec Security) (*Conn, error) {
+	return connectToAny(ctx, Resolve(ctx, addrs), sec)
+}
+
+func connectToAny(ctx context.Context, targets []Target, sec Security) (*Conn, error) {
 	type answer struct {
 		index int
 		conn  *Conn
@@ -88,10 +92,10 @@ func Connect(ctx context.Context, addrs []string, sec Security) (*Conn, error) {
 	trying, enough := context.WithCancel(ctx)
 	defer enough()
 	var dialers sync.WaitGroup
-	for i, addr := range addrs {
+	for i, target := range targets {
 		dialers.Go(func() {
 			for {
-				c, err := connect(trying, strings.TrimSpace(addr), sec)
+				c, err := connect(trying, target, sec)
 				answers <- answer{i, c, err}
 				if err == nil || clock.Real().Sleep(trying, redialAfter) != nil {
 					return
@@ -104,7 +108,7 @@ func Connect(ctx context.Context, addrs []string, sec Security) (*Conn, error) {
 		close(answers)
 	}()
 	var found *Conn
-	errs := make([]error, len(addrs)) // the first error of each address
+	errs := make([]error, len(targets)) // the first error of each address
 	for a := range answers {
 		switch {
 		case a.err != nil:
@@ -128,14 +132,14 @@ func Connect(ctx context.Context, addrs []string, sec Security) (*Conn, error) {
 		if base.KindOf(err) == base.Invalid {
 			return nil, err
 		}
-		errs[i] = fmt.Errorf("%s: %w", addrs[i], err)
+		errs[i] = fmt.Errorf("%s: %w", targets[i], err)
 	}
 	return nil, base.WithKind(base.Retry, fmt.Errorf("no coordinator is available: %w", errors.Join(errs...)))
 }
 
-// connect opens a worker stream to addr. A leader identifies itself by sending headers immediately.
-func connect(ctx context.Context, addr string, sec Security) (*Conn, error) {
-	client, err := Dial(addr, sec)
+// connect opens a worker stream. A leader identifies itself by sending headers immediately.
+func connect(ctx context.Context, target Target, sec Security) (*Conn, error) {
+	client, err := target.Dial(sec)
 	if err != nil {
 		return nil, err
 	}

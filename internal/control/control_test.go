@@ -239,6 +239,22 @@ func TestInvalidWorkers(t *testing.T) {
 	}
 }
 
+// A worker tries each address of a name. The first one here is reserved for documentation, and never answers.
+func TestConnectByName(t *testing.T) {
+	r := serve(t, control.Security{})
+	_, port, _ := net.SplitHostPort(r.addr)
+	c, err := control.ConnectByName(t.Context(), "coordinator.test:"+port, "192.0.2.1", "127.0.0.1")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := c.Close(); err != nil {
+		t.Error(err)
+	}
+	if _, err := r.end(); err != nil {
+		t.Error(err)
+	}
+}
+
 func TestConnectWithoutCoordinator(t *testing.T) {
 	_, err := control.Connect(t.Context(), []string{"127.0.0.1:1", "127.0.0.1:2"}, control.Security{})
 	if base.KindOf(err) != base.Retry || !strings.Contains(err.Error(), "127.0.0.1:1") ||
