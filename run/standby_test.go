@@ -3,9 +3,11 @@ package run
 import (
 	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
+	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
@@ -80,6 +82,10 @@ type watcher struct {
 }
 
 func startWatcher(t *testing.T, b objstore.Bucket, lease time.Duration, f jobcmd.Coordinator) *watcher {
+	return startWatcherWith(t, b, Options{Lease: lease}, f)
+}
+
+func startWatcherWith(t *testing.T, b objstore.Bucket, opt Options, f jobcmd.Coordinator) *watcher {
 	w := &watcher{t: t, bucket: fault.Wrap(b, nil), ended: make(chan int, 1)}
 	job := sabot.NewJob("idle")
 	job.Source("in", channel.New[widget]()).
@@ -90,7 +96,7 @@ func startWatcher(t *testing.T, b objstore.Bucket, lease time.Duration, f jobcmd
 		f.Listen = "127.0.0.1:0"
 	}
 	w.listen = f.Listen
-	opt := Options{Store: w.bucket, Lease: lease, Log: slog.New(slog.NewTextHandler(&w.out, nil))}
+	opt.Store, opt.Log = w.bucket, slog.New(slog.NewTextHandler(&w.out, nil))
 	go func() { w.ended <- executeCoordinator(ctx, f, opt, &w.out, &w.out, job) }()
 	return w
 }
@@ -145,6 +151,27 @@ func TestStandbyTakesOverWhenThePortCloses(t *testing.T) {
 	first.dies()
 	second.says(leads)
 	second.ends()
+}
+
+// An autoscaler may reach any coordinator. Only the leader has the minimum of three workers.
+func TestStandbyRepeatsTheAdvice(t *testing.T) {
+	all := shared{mem.New()}
+	first := startWatcherWith(t, all, Options{Lease: 5 * time.Second, HTTP: freeport.Must(t)},
+		jobcmd.Coordinator{MinWorkers: 3})
+	defer first.ends()
+	first.says(leads)
+	page := freeport.Must(t)
+	second := startWatcherWith(t, all, Options{Lease: 5 * time.Second, HTTP: page}, jobcmd.Coordinator{})
+	defer second.ends()
+	tier.Wait(t, "the leader's advice from the standby", func() bool {
+		response, err := http.Get("http://" + page + "/v1/scaling")
+		if err != nil {
+			return false
+		}
+		defer response.Body.Close()
+		var advice struct{ Workers int }
+		return json.NewDecoder(response.Body).Decode(&advice) == nil && advice.Workers == 3
+	}, second.out.String)
 }
 
 // A standby asks the leader directly whether it is alive, without writing to the bucket. When the

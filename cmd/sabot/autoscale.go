@@ -148,7 +148,7 @@ func (s *scaler) fixed() (n int, err error) {
 	return n, nil
 }
 
-// recommended returns the leader's recommended worker count. Standbys respond with an error.
+// recommended returns the leader's recommended worker count. A standby repeats it, or responds with an error.
 func (s *scaler) recommended(ctx context.Context) (n int, reason string, err error) {
 	var errs []error
 	for _, addr := range s.Scaling {

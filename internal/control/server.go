@@ -52,13 +52,14 @@ type Server struct {
 	listener net.Listener
 	grpc     *grpc.Server
 	clock    clock.Clock
-	term     atomic.Pointer[term] // nil on a standby
-	paused   atomic.Pointer[term] // the last term, while the process prepares one with a new plan
-	sockets  []string             // further paths of a local server; see Link
-	standby  func() StandbyState  // may be nil
-	ended    chan struct{}        // closed by End
-	outcome  error                // set by End
-	stopping atomic.Bool          // a client has asked for a stop
+	term     atomic.Pointer[term]          // nil on a standby
+	paused   atomic.Pointer[term]          // the last term, while the process prepares one with a new plan
+	sockets  []string                      // further paths of a local server; see Link
+	standby  func() StandbyState           // may be nil
+	ended    chan struct{}                 // closed by End
+	outcome  error                         // set by End
+	advice   atomic.Pointer[func() []byte] // see ShareAdvice
+	stopping atomic.Bool                   // a client has asked for a stop
 }
 
 // term is a period during which the process leads its job.

@@ -27,8 +27,15 @@ func (s *Server) Leads(_ context.Context, r *controlpb.LeadsRequest) (*controlpb
 	if t == nil || t.leads == nil || !t.leads(r.Leadership, r.Standby) {
 		return nil, status.Error(codes.FailedPrecondition, "this coordinator does not lead the job")
 	}
-	return &controlpb.LeadsReply{Listeners: t.driver.Listeners()}, nil
+	reply := &controlpb.LeadsReply{Listeners: t.driver.Listeners()}
+	if advice := s.advice.Load(); advice != nil {
+		reply.Advice = (*advice)()
+	}
+	return reply, nil
 }
+
+// ShareAdvice sets the source of LeaderProbe.Advice for the standbys. It must be safe for concurrent use.
+func (s *Server) ShareAdvice(advice func() []byte) { s.advice.Store(&advice) }
 
 // Ping implements controlpb.ControlServer.
 func (s *Server) Ping(context.Context, *controlpb.PingRequest) (*controlpb.PingReply, error) {
@@ -56,7 +63,7 @@ func AdvertisedAddrs(listener string) []string {
 }
 
 // LeaderProbe is a standby's liveness check of the leader. It reuses its connection, and is not
-// safe for concurrent use, except for Listeners.
+// safe for concurrent use, except for Listeners and Advice.
 type LeaderProbe struct {
 	Security Security
 
@@ -70,6 +77,9 @@ type LeaderProbe struct {
 func (a *LeaderProbe) Listeners() map[string]string {
 	return a.reply.Load().GetListeners()
 }
+
+// Advice returns the leader's scaling advice as of the last probe, or nil.
+func (a *LeaderProbe) Advice() []byte { return a.reply.Load().GetAdvice() }
 
 // Probe returns nil if a coordinator at one of addrs holds the given leadership. standby names this
 // process.

@@ -44,6 +44,7 @@ type Network struct {
 	advertise       []string                 // as in Endpoint
 	relays          []string                 // as in Endpoint
 	leaderListeners func() map[string]string // what a standby knows of coord.Driver.Listeners; required with relays
+	shareAdvice     func(*autoscale.Advisor) // may be nil
 }
 
 // Run waits for the leadership, and then coordinates until the job finishes, ctx is canceled or an
@@ -53,6 +54,9 @@ func (c Coordinator) Run(ctx context.Context) (_ Outcome, err error) {
 	a := &activity{clock: c.Clock}
 	if c.Telemetry.HTTP != "" || c.Metrics != nil {
 		a.advisor = autoscale.NewAdvisor(c.Scaling, c.Clock)
+		if c.Network.shareAdvice != nil {
+			c.Network.shareAdvice(a.advisor)
+		}
 	}
 	h, err := c.open(ctx, a)
 	if err != nil {

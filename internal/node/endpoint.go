@@ -9,6 +9,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/base/clock"
 	"github.com/sabot-stream/sabot/internal/control"
 	"github.com/sabot-stream/sabot/internal/coord"
+	"github.com/sabot-stream/sabot/internal/node/autoscale"
 	"github.com/sabot-stream/sabot/internal/storage/lease"
 	"github.com/sabot-stream/sabot/objstore"
 )
@@ -28,8 +29,9 @@ type Endpoint struct {
 
 	standby standby
 	prober  *control.LeaderProbe
-	server  *control.Server // nil while another process uses the address
-	stop    func()          // of the server
+	advisor *autoscale.Advisor // may be nil
+	server  *control.Server    // nil while another process uses the address
+	stop    func()             // of the server
 }
 
 // Listen binds the address. Call it before the election, so that a standby can answer status
@@ -61,7 +63,13 @@ func (e *Endpoint) serve(s *control.Server) {
 func (e *Endpoint) Network() Network {
 	e.prober = &control.LeaderProbe{Security: e.Security}
 	return Network{Accept: e.accept, probe: e.prober, standby: &e.standby,
-		advertise: e.Advertise, relays: e.Relays, leaderListeners: e.prober.Listeners}
+		advertise: e.Advertise, relays: e.Relays, leaderListeners: e.prober.Listeners, shareAdvice: e.shareAdvice}
+}
+
+// shareAdvice lets an autoscaler ask any coordinator, as it does behind a name that has the addresses of all.
+func (e *Endpoint) shareAdvice(a *autoscale.Advisor) {
+	e.advisor = a
+	a.OfLeader = e.prober.Advice
 }
 
 func (e *Endpoint) accept(ctx context.Context, d *coord.Driver, leader objstore.Leadership) error {
@@ -79,6 +87,9 @@ func (e *Endpoint) accept(ctx context.Context, d *coord.Driver, leader objstore.
 			addrs = control.AdvertisedAddrs(e.server.Addr())
 		}
 		h.Announce(addrs)
+	}
+	if e.advisor != nil {
+		e.server.ShareAdvice(e.advisor.JSON)
 	}
 	e.OnLead(e.server.Addr())
 	e.server.Lead(ctx, d, leads)

@@ -1032,6 +1032,7 @@ type LeadsReply struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// By source: the address at which its worker accepts connections. A standby relays them there.
 	Listeners     map[string]string `protobuf:"bytes,1,rep,name=listeners,proto3" json:"listeners,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	Advice        []byte            `protobuf:"bytes,2,opt,name=advice,proto3" json:"advice,omitempty"` // the leader's response to /v1/scaling, which a standby repeats; empty: none
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1069,6 +1070,13 @@ func (*LeadsReply) Descriptor() ([]byte, []int) {
 func (x *LeadsReply) GetListeners() map[string]string {
 	if x != nil {
 		return x.Listeners
+	}
+	return nil
+}
+
+func (x *LeadsReply) GetAdvice() []byte {
+	if x != nil {
+		return x.Advice
 	}
 	return nil
 }
@@ -1309,10 +1317,11 @@ const file_internal_control_pb_control_proto_rawDesc = "" +
 	"\n" +
 	"leadership\x18\x01 \x01(\tR\n" +
 	"leadership\x12\x18\n" +
-	"\astandby\x18\x02 \x01(\tR\astandby\"\x95\x01\n" +
+	"\astandby\x18\x02 \x01(\tR\astandby\"\xad\x01\n" +
 	"\n" +
 	"LeadsReply\x12I\n" +
-	"\tlisteners\x18\x01 \x03(\v2+.sabot.control.v1.LeadsReply.ListenersEntryR\tlisteners\x1a<\n" +
+	"\tlisteners\x18\x01 \x03(\v2+.sabot.control.v1.LeadsReply.ListenersEntryR\tlisteners\x12\x16\n" +
+	"\x06advice\x18\x02 \x01(\fR\x06advice\x1a<\n" +
 	"\x0eListenersEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\r\n" +

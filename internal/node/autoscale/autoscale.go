@@ -24,6 +24,9 @@ const (
 // Advisor samples the job's load on the leader and serves the recommended worker count at
 // /v1/scaling. It starts no workers itself.
 type Advisor struct {
+	// OfLeader returns the JSON of the leader's advisor, or nil, for a standby to serve. It may be nil.
+	OfLeader func() []byte
+
 	clock   clock.Clock
 	tracker *scaling.Tracker
 	last    atomic.Pointer[measurement] // nil until this process leads
@@ -176,13 +179,27 @@ func (a *Advisor) Decision() (d Decision, ok bool) {
 	return d, true
 }
 
-// ServeHTTP implements http.Handler.
-func (a *Advisor) ServeHTTP(w http.ResponseWriter, _ *http.Request) {
+// JSON returns the encoded Decision, or nil before the first sample.
+func (a *Advisor) JSON() []byte {
 	d, ok := a.Decision()
 	if !ok {
-		http.Error(w, "this coordinator is a standby: ask the leader", http.StatusServiceUnavailable)
+		return nil
+	}
+	text, _ := json.Marshal(d) // Its numbers are finite.
+	return append(text, '\n')
+}
+
+// ServeHTTP implements http.Handler.
+func (a *Advisor) ServeHTTP(w http.ResponseWriter, _ *http.Request) {
+	text := a.JSON()
+	if text == nil && a.OfLeader != nil {
+		text = a.OfLeader()
+	}
+	if len(text) == 0 {
+		http.Error(w, "this coordinator does not lead the job, and has no advice from a leader",
+			http.StatusServiceUnavailable)
 		return
 	}
 	w.Header().Set("Content-Type", "application/json")
-	_ = json.NewEncoder(w).Encode(d) // the only possible error is a closed connection
+	_, _ = w.Write(text) // the only possible error is a closed connection
 }
