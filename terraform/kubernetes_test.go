@@ -60,9 +60,12 @@ func TestKubernetes(t *testing.T) {
 	leader, worker := flights.runJob()
 	standby := flights.run("coordinator")
 	w.aws.checkFlights(worker.process, bucket, w.aws.putFlights(bucket))
-	standby.probe(standby.ReadinessProbe, http.StatusServiceUnavailable)
+	standby.probe(standby.ReadinessProbe, http.StatusOK) // or helm --wait would never return
+	leads := standby.ReadinessProbe
+	leads.HTTPGet.Path = "/readyz"
+	standby.probe(leads, http.StatusServiceUnavailable)
 	leader.stop()
-	standby.probe(standby.ReadinessProbe, http.StatusOK)
+	standby.probe(leads, http.StatusOK)
 	worker.probe(worker.LivenessProbe, http.StatusOK)
 
 	python := &kubelet{apiServer: api, release: "cities", program: pythonImage(t), identity: eks.env}
@@ -116,7 +119,9 @@ func (k *kubelet) runJob() (leader, worker runningPod) {
 
 // checkRenderedCharts validates the chart's golden files, which cover its optional resources.
 func checkRenderedCharts(api apiServer) {
-	api.define("keda.sh", "scaledobjects", "github.com/kedacore/keda/v2@v2.20.0", "config/crd/bases")
+	for _, resource := range []string{"scaledobjects", "triggerauthentications"} {
+		api.define("keda.sh", resource, "github.com/kedacore/keda/v2@v2.20.0", "config/crd/bases")
+	}
 	api.define("monitoring.coreos.com", "servicemonitors",
 		"github.com/prometheus-operator/prometheus-operator@v0.85.0", "example/prometheus-operator-crd")
 	header := regexp.MustCompile(`(?s)apiVersion: (\S+)\nkind: (\S+).*?\n  name: (\S+)`)

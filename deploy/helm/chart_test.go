@@ -23,7 +23,7 @@ func TestRenderedChart(t *testing.T) {
 	}
 	for _, name := range []string{"program", "jobfile", "sql", "container"} {
 		cmd := exec.CommandContext(t.Context(), helm, "template", "flights", "sabot", "--namespace", "jobs",
-			"--values", "testdata/"+name+".values.yaml")
+			"--kube-version", "1.35.0", "--values", "testdata/"+name+".values.yaml")
 		var errs bytes.Buffer
 		cmd.Stderr = &errs
 		out, err := cmd.Output()

@@ -52,7 +52,7 @@ workers:
   # Size of the disk cache for state.
   cache: 10Gi
 
-# Starts as many workers as the coordinator asks for. Needs KEDA.
+# Starts as many workers as the coordinator asks for. Needs KEDA, from version 2.18 on.
 autoscaling:
   enabled: false
   min: 1
@@ -115,8 +115,9 @@ serviceMonitor:
   interval: 30s
   # Labels that your Prometheus selects monitors by: {release: kube-prometheus-stack}
   labels: {}
-  # If env sets SABOT_HTTP_TOKEN: the name of a secret with that token, under the key "token". One container takes its
-  # read-only token from this secret. Without it, the page accepts only the control token.
+  # If env or envFrom sets SABOT_HTTP_TOKEN: the name of a secret with that token, under the key "token". KEDA uses it too,
+  # even without a monitor. One container takes its read-only token from this secret. Without it, the page accepts only
+  # the control token.
   tokenSecret: ""
 
 # Additional volumes of coordinators and workers, for files such as certificates and tokens, in Kubernetes' format:

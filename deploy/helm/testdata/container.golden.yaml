@@ -86,7 +86,7 @@ data:
 
 ---
 # Source: sabot/templates/monitoring.yaml
-# Lists all pods, including standbys and a leader that is not ready because its bucket is failing.
+# Lists all pods, including those that are not ready.
 apiVersion: v1
 kind: Service
 metadata:

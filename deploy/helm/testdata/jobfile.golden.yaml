@@ -49,8 +49,7 @@ spec:
 
 ---
 # Source: sabot/templates/worker.yaml
-# A node drain evicts one worker at a time, so that its partitions can move first. Coordinators have
-# no budget: only one of them is ever ready, and a budget would keep its node from being drained.
+# A node drain evicts one worker at a time, so that its partitions can move first.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
@@ -68,7 +67,6 @@ spec:
       app.kubernetes.io/name: sabot
       app.kubernetes.io/instance: flights
       app.kubernetes.io/component: worker
-
 ---
 # Source: sabot/templates/shared.yaml
 apiVersion: v1
@@ -101,7 +99,7 @@ data:
 
 ---
 # Source: sabot/templates/coordinator.yaml
-# Routes to the leader, because standbys are never ready.
+# The name has the addresses of all coordinators. Workers try each of them, and any of them can answer KEDA.
 apiVersion: v1
 kind: Service
 metadata:
@@ -113,6 +111,7 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     helm.sh/chart: sabot-0.1.0
 spec:
+  clusterIP: None
   selector:
     app.kubernetes.io/name: sabot
     app.kubernetes.io/instance: flights
@@ -121,7 +120,7 @@ spec:
 
 ---
 # Source: sabot/templates/monitoring.yaml
-# Lists all pods, including standbys and a leader that is not ready because its bucket is failing.
+# Lists all pods, including those that are not ready.
 apiVersion: v1
 kind: Service
 metadata:
@@ -142,7 +141,7 @@ spec:
   ports: [{name: http, port: 8080, targetPort: http}]
 ---
 # Source: sabot/templates/source.yaml
-# Routes to the leading coordinator, which relays each connection to the worker that reads the source.
+# Routes to any coordinator, which relays each connection to the worker that reads the source.
 apiVersion: v1
 kind: Service
 metadata:
@@ -177,8 +176,7 @@ metadata:
     helm.sh/chart: sabot-0.1.0
 spec:
   replicas: 2
-  # Only the leader is ready. A rollout that waited for ready standbys would never end.
-  strategy: {rollingUpdate: {maxUnavailable: 100%, maxSurge: 1}}
+  strategy: {rollingUpdate: {maxUnavailable: 0, maxSurge: 1}}
   selector:
     matchLabels:
       app.kubernetes.io/name: sabot
@@ -240,7 +238,7 @@ spec:
             - coordinator
             - --listen=0.0.0.0:7070
             - --min-workers=1
-            - --max-workers=16
+            - --max-workers=40
             - "--relay=orders=0.0.0.0:8081"
             - "--relay=refunds=0.0.0.0:8082"
           env:
@@ -254,7 +252,8 @@ spec:
             - name: GOOGLE_CLOUD_PROJECT
               value: example
           ports: [{name: control, containerPort: 7070}, {name: http, containerPort: 8080}, {name: source-8081, containerPort: 8081}, {name: source-8082, containerPort: 8082}]
-          readinessProbe: {httpGet: {path: /readyz, port: http}, periodSeconds: 2, failureThreshold: 1}
+          # Standbys are ready too, or helm --wait and Argo CD would wait for them forever.
+          readinessProbe: {httpGet: {path: /startupz, port: http}, periodSeconds: 2, timeoutSeconds: 5}
           resources:
             limits:
               memory: 512Mi
@@ -286,7 +285,6 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     helm.sh/chart: sabot-0.1.0
 spec:
-  replicas: 2
   selector:
     matchLabels:
       app.kubernetes.io/name: sabot
@@ -375,6 +373,45 @@ spec:
             secretName: kafka-tls
         - {name: cache, emptyDir: {}} # the worker limits its size; exceeding a sizeLimit would evict the pod
 ---
+# Source: sabot/templates/worker.yaml
+apiVersion: keda.sh/v1alpha1
+kind: ScaledObject
+metadata:
+  name: flights-worker
+  labels:
+    app.kubernetes.io/name: sabot
+    app.kubernetes.io/instance: flights
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: sabot-0.1.0
+spec:
+  scaleTargetRef: {name: flights-worker}
+  minReplicaCount: 1
+  maxReplicaCount: 40
+  pollingInterval: 15
+  advanced:
+    horizontalPodAutoscalerConfig:
+      # The number is stabilized and limited already, so Kubernetes must run it as it is.
+      behavior:
+        scaleUp:
+          stabilizationWindowSeconds: 0
+          policies: [{type: Pods, value: 40, periodSeconds: 15}]
+          tolerance: 0 # by default, it ignores a change of up to a tenth, such as from 10 to 11 workers
+        scaleDown:
+          stabilizationWindowSeconds: 0
+          policies: [{type: Pods, value: 40, periodSeconds: 15}]
+          tolerance: 0 # by default, it ignores a change of up to a tenth, such as from 10 to 11 workers
+  triggers:
+    - type: metrics-api
+      metricType: AverageValue
+      metadata:
+        url: http://flights-coordinator.jobs.svc:8080/v1/scaling
+        valueLocation: workers
+        targetValue: "1" # one worker for each that is asked for
+        authMode: bearer
+      authenticationRef: {name: flights-worker}
+
+---
 # Source: sabot/templates/monitoring.yaml
 apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor
@@ -399,3 +436,18 @@ spec:
       path: /metrics
       interval: 30s
       authorization: {credentials: {name: metrics, key: token}}
+
+---
+# Source: sabot/templates/worker.yaml
+apiVersion: keda.sh/v1alpha1
+kind: TriggerAuthentication
+metadata:
+  name: flights-worker
+  labels:
+    app.kubernetes.io/name: sabot
+    app.kubernetes.io/instance: flights
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: sabot-0.1.0
+spec:
+  secretTargetRef: [{parameter: token, name: metrics, key: token}]

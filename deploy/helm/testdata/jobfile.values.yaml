@@ -18,3 +18,4 @@ extraVolumes: [{name: kafka, secret: {secretName: kafka-tls}}]
 extraVolumeMounts: [{name: kafka, mountPath: /etc/kafka, readOnly: true}]
 serviceMonitor: {enabled: true, labels: {release: prometheus}, tokenSecret: metrics}
 httpSources: {ports: {orders: 8081, refunds: 8082}}
+autoscaling: {enabled: true, max: 40}

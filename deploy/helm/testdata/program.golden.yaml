@@ -27,8 +27,7 @@ spec:
 
 ---
 # Source: sabot/templates/worker.yaml
-# A node drain evicts one worker at a time, so that its partitions can move first. Coordinators have
-# no budget: only one of them is ever ready, and a budget would keep its node from being drained.
+# A node drain evicts one worker at a time, so that its partitions can move first.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
@@ -91,7 +90,7 @@ metadata:
 
 ---
 # Source: sabot/templates/coordinator.yaml
-# Routes to the leader, because standbys are never ready.
+# The name has the addresses of all coordinators. Workers try each of them, and any of them can answer KEDA.
 apiVersion: v1
 kind: Service
 metadata:
@@ -103,6 +102,7 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     helm.sh/chart: sabot-0.1.0
 spec:
+  clusterIP: None
   selector:
     app.kubernetes.io/name: sabot
     app.kubernetes.io/instance: flights
@@ -123,8 +123,7 @@ metadata:
     helm.sh/chart: sabot-0.1.0
 spec:
   replicas: 2
-  # Only the leader is ready. A rollout that waited for ready standbys would never end.
-  strategy: {rollingUpdate: {maxUnavailable: 100%, maxSurge: 1}}
+  strategy: {rollingUpdate: {maxUnavailable: 0, maxSurge: 1}}
   selector:
     matchLabels:
       app.kubernetes.io/name: sabot
@@ -183,8 +182,14 @@ spec:
             - {name: SABOT_RATE, value: "1000000"}
             - {name: SABOT_TOKEN_WITHOUT_TLS, value: "true"}
             - {name: SABOT_UNTIL_IDLE, value: "false"}
+            - name: SABOT_HTTP_TOKEN
+              valueFrom:
+                secretKeyRef:
+                  key: token
+                  name: page
           ports: [{name: control, containerPort: 7070}, {name: http, containerPort: 8080}]
-          readinessProbe: {httpGet: {path: /readyz, port: http}, periodSeconds: 2, failureThreshold: 1}
+          # Standbys are ready too, or helm --wait and Argo CD would wait for them forever.
+          readinessProbe: {httpGet: {path: /startupz, port: http}, periodSeconds: 2, timeoutSeconds: 5}
           resources:
             limits:
               memory: 512Mi
@@ -256,6 +261,11 @@ spec:
             - {name: SABOT_RATE, value: "1000000"}
             - {name: SABOT_TOKEN_WITHOUT_TLS, value: "true"}
             - {name: SABOT_UNTIL_IDLE, value: "false"}
+            - name: SABOT_HTTP_TOKEN
+              valueFrom:
+                secretKeyRef:
+                  key: token
+                  name: page
             - {name: SABOT_CACHE_SIZE, value: "10GiB"}
           # There is no readiness probe: a worker without an assignment is not ready, and a rollout would wait for it.
           ports: [{name: http, containerPort: 8080}]
@@ -290,8 +300,16 @@ spec:
   pollingInterval: 15
   advanced:
     horizontalPodAutoscalerConfig:
+      # The number is stabilized and limited already, so Kubernetes must run it as it is.
       behavior:
-        scaleDown: {stabilizationWindowSeconds: 0} # the number itself falls only after ten minutes
+        scaleUp:
+          stabilizationWindowSeconds: 0
+          policies: [{type: Pods, value: 16, periodSeconds: 15}]
+          tolerance: 0 # by default, it ignores a change of up to a tenth, such as from 10 to 11 workers
+        scaleDown:
+          stabilizationWindowSeconds: 0
+          policies: [{type: Pods, value: 16, periodSeconds: 15}]
+          tolerance: 0 # by default, it ignores a change of up to a tenth, such as from 10 to 11 workers
   triggers:
     - type: metrics-api
       metricType: AverageValue
@@ -299,3 +317,20 @@ spec:
         url: http://flights-coordinator.jobs.svc:8080/v1/scaling
         valueLocation: workers
         targetValue: "1" # one worker for each that is asked for
+        authMode: bearer
+      authenticationRef: {name: flights-worker}
+
+---
+# Source: sabot/templates/worker.yaml
+apiVersion: keda.sh/v1alpha1
+kind: TriggerAuthentication
+metadata:
+  name: flights-worker
+  labels:
+    app.kubernetes.io/name: sabot
+    app.kubernetes.io/instance: flights
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: Helm
+    helm.sh/chart: sabot-0.1.0
+spec:
+  env: [{parameter: token, name: SABOT_HTTP_TOKEN, containerName: worker}]

@@ -70,7 +70,7 @@ data:
   server.sql: ""
 ---
 # Source: sabot/templates/monitoring.yaml
-# Lists all pods, including standbys and a leader that is not ready because its bucket is failing.
+# Lists all pods, including those that are not ready.
 apiVersion: v1
 kind: Service
 metadata:

@@ -6,8 +6,7 @@ metadata:
   labels: {{- include "sabot.labels" . | nindent 4 }}
 spec:
   replicas: {{ .Values.coordinators.replicas }}
-  # Only the leader is ready. A rollout that waited for ready standbys would never end.
-  strategy: {rollingUpdate: {maxUnavailable: 100%, maxSurge: 1}}
+  strategy: {rollingUpdate: {maxUnavailable: 0, maxSurge: 1}}
   selector:
     matchLabels: {{- include "sabot.selector" . | nindent 6 }}
       app.kubernetes.io/component: coordinator
@@ -46,18 +45,20 @@ spec:
           env: {{- include "sabot.env" . | nindent 12 }}
           ports: [{name: control, containerPort: 7070}, {name: http, containerPort: 8080}
             {{- range .Values.httpSources.ports }}, {name: source-{{ . }}, containerPort: {{ . }}}{{ end }}]
-          readinessProbe: {httpGet: {path: /readyz, port: http}, periodSeconds: 2, failureThreshold: 1}
+          # Standbys are ready too, or helm --wait and Argo CD would wait for them forever.
+          readinessProbe: {httpGet: {path: /startupz, port: http}, periodSeconds: 2, timeoutSeconds: 5}
           resources: {{- toYaml .Values.coordinators.resources | nindent 12 }}
           volumeMounts: {{- include "sabot.mounts" . | nindent 12 }}
       volumes: {{- include "sabot.volumes" . | nindent 8 }}
 ---
-# Routes to the leader, because standbys are never ready.
+# The name has the addresses of all coordinators. Workers try each of them, and any of them can answer KEDA.
 apiVersion: v1
 kind: Service
 metadata:
   name: {{ include "sabot.name" . }}-coordinator
   labels: {{- include "sabot.labels" . | nindent 4 }}
 spec:
+  clusterIP: None
   selector: {{- include "sabot.selector" . | nindent 4 }}
     app.kubernetes.io/component: coordinator
   ports: [{name: control, port: 7070, targetPort: control}, {name: http, port: 8080, targetPort: http}]

@@ -1,5 +1,5 @@
 {{- if .Values.serviceMonitor.enabled }}
-# Lists all pods, including standbys and a leader that is not ready because its bucket is failing.
+# Lists all pods, including those that are not ready.
 apiVersion: v1
 kind: Service
 metadata:

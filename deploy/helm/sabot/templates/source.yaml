@@ -1,6 +1,6 @@
 {{- if and (include "sabot.hasJob" .) .Values.httpSources.ports }}
 {{- if not .Values.container.enabled }}
-# Routes to the leading coordinator, which relays each connection to the worker that reads the source.
+# Routes to any coordinator, which relays each connection to the worker that reads the source.
 {{- end }}
 apiVersion: v1
 kind: Service

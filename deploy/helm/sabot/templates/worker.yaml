@@ -48,8 +48,7 @@ spec:
       volumes: {{- include "sabot.volumes" . | nindent 8 }}
         - {name: cache, emptyDir: {}} # the worker limits its size; exceeding a sizeLimit would evict the pod
 ---
-# A node drain evicts one worker at a time, so that its partitions can move first. Coordinators have
-# no budget: only one of them is ever ready, and a budget would keep its node from being drained.
+# A node drain evicts one worker at a time, so that its partitions can move first.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
@@ -61,6 +60,24 @@ spec:
     matchLabels: {{- include "sabot.selector" . | nindent 6 }}
       app.kubernetes.io/component: worker
 {{- if .Values.autoscaling.enabled }}
+{{- $needsToken := .Values.serviceMonitor.tokenSecret }}
+{{- range .Values.env }}
+{{- $needsToken = or $needsToken (eq .name "SABOT_HTTP_TOKEN") }}
+{{- end }}
+{{- if $needsToken }}
+---
+apiVersion: keda.sh/v1alpha1
+kind: TriggerAuthentication
+metadata:
+  name: {{ include "sabot.name" . }}-worker
+  labels: {{- include "sabot.labels" . | nindent 4 }}
+spec:
+  {{- with .Values.serviceMonitor.tokenSecret }}
+  secretTargetRef: [{parameter: token, name: {{ . }}, key: token}]
+  {{- else }}
+  env: [{parameter: token, name: SABOT_HTTP_TOKEN, containerName: worker}]
+  {{- end }}
+{{- end }}
 ---
 apiVersion: keda.sh/v1alpha1
 kind: ScaledObject
@@ -74,8 +91,16 @@ spec:
   pollingInterval: 15
   advanced:
     horizontalPodAutoscalerConfig:
+      # The number is stabilized and limited already, so Kubernetes must run it as it is.
       behavior:
-        scaleDown: {stabilizationWindowSeconds: 0} # the number itself falls only after ten minutes
+        {{- range list "scaleUp" "scaleDown" }}
+        {{ . }}:
+          stabilizationWindowSeconds: 0
+          policies: [{type: Pods, value: {{ $.Values.autoscaling.max }}, periodSeconds: 15}]
+          {{- if semverCompare ">=1.35-0" $.Capabilities.KubeVersion.Version }}
+          tolerance: 0 # by default, it ignores a change of up to a tenth, such as from 10 to 11 workers
+          {{- end }}
+        {{- end }}
   triggers:
     - type: metrics-api
       metricType: AverageValue
@@ -83,5 +108,9 @@ spec:
         url: http://{{ include "sabot.name" . }}-coordinator.{{ .Release.Namespace }}.svc:8080/v1/scaling
         valueLocation: workers
         targetValue: "1" # one worker for each that is asked for
+        {{- if $needsToken }}
+        authMode: bearer
+      authenticationRef: {name: {{ include "sabot.name" . }}-worker}
+        {{- end }}
 {{- end }}
 {{- end }}
