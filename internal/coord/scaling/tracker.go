@@ -120,8 +120,9 @@ func (t *Tracker) Observe(s Sample) Status {
 	p.Ceiling = t.gain.ceiling()
 	p.Highest, p.Full = t.highest(s.At)
 	d := t.deferPartialFall(Decide(t.limits, f, p), s.At)
-	// Without a real decision to remember, the next sample starts from the running workers again.
-	if t.workers == 0 && d.Reason.Frozen() {
+	// Until the workers have been steady for a measurement, the next sample starts from the running ones again.
+	// A first backfill may take hours, so its number is kept although the rate is unknown.
+	if t.workers == 0 && d.Reason.Frozen() && d.Reason != Unknown {
 		return Status{d, f}
 	}
 	if d.Workers > cmp.Or(t.workers, d.Workers) || (t.workers == 0 && d.Workers > s.Workers) {

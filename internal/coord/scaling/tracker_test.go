@@ -50,6 +50,17 @@ func TestTrackerMeasures(t *testing.T) {
 	}
 }
 
+func TestSurgeDuringTheFirstBackfill(t *testing.T) {
+	tr := NewTracker(Limits{})
+	for i := range 120 {
+		st := tr.Observe(Sample{At: noon.Add(time.Duration(i) * time.Second), Busy: 2, Peak: 1, Partitions: 48,
+			Workers: 2 + 2*(i/60)})
+		if st.Workers != 2 {
+			t.Fatalf("after %d seconds: %+v, want 2 workers", i, st)
+		}
+	}
+}
+
 // While partitions move, the number stays and no rates are measured. The time of the change is.
 func TestTrackerWhilePartitionsMove(t *testing.T) {
 	tr, rows := NewTracker(Limits{}), int64(0)
