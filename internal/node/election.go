@@ -80,7 +80,6 @@ func (c candidate) lead(ctx context.Context) (t tenure, err error) {
 		if held == nil {
 			break
 		}
-		h.activity.started.Store(true)
 		if !c.Wait {
 			return tenure{}, base.WithKind(base.Fenced, sqlstate.InUse.Errorf("job %q in bucket %s: %w; "+
 				"wait for it to end (--wait), stop it, or take the job over (--take-over)", h.Job.Name, h.Bucket, held))
@@ -98,6 +97,7 @@ func (c candidate) lead(ctx context.Context) (t tenure, err error) {
 		if err := c.rehearse(ctx); err != nil {
 			return tenure{}, err
 		}
+		h.activity.started.Store(true) // Only now may a rollout stop the leader.
 	}
 	if s, ok := t.lock.(objstore.Successor); ok && !c.TakeOver {
 		t.predecessor = s.Predecessor()
