@@ -37,8 +37,8 @@ type Defaults struct {
 	// not read all rows and columns.
 	Denied map[string][]TableName `json:"denied,omitempty"`
 	// Shadowing lists the relations that precede another of the same name on the search path, or on the path
-	// of a function. They need not match the mirror. It also lists those outside the mirror whose name differs
-	// from that of a mirrored relation only in case.
+	// of a function. They need not match the mirror. It also lists the relations outside the mirror whose
+	// names match a mirrored relation when case is ignored.
 	Shadowing []TableName `json:"shadowing,omitempty"`
 	// UserSchemas lists the schemas that "$user" may mean in the path of a function: those with the name of the
 	// job's user, or of the owner of a definition. It is empty if no such path has "$user".

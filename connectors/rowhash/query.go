@@ -33,7 +33,7 @@ type Querier interface {
 	// may call catchUp several times, and uses the checkpoint of the first call. While the tables are
 	// being written, it may find none, and can be called again.
 	Align(ctx context.Context, catchUp func(context.Context) (Checkpoint, error)) (found bool, err error)
-	// BuiltIn describes those of some names that denote functions of the database system itself.
+	// BuiltIn describes the functions of the database system itself that have one of the given names.
 	BuiltIn(ctx context.Context, names []string) (map[string]BuiltIn, error)
 	// HasCollations reports whether a column of the tables has a collation other than the default.
 	HasCollations() bool

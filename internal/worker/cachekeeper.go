@@ -20,7 +20,7 @@ type cacheKeeper struct {
 	warms   bool
 
 	objects  map[string]int64     // sizes of the objects in the previous manifest
-	segments map[segmentPart]bool // those that have been downloaded
+	segments map[segmentPart]bool // the parts that have been downloaded
 }
 
 // segmentPart identifies the rows that a reference exposes.

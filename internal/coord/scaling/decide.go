@@ -91,7 +91,7 @@ func leastToCache(f Facts, now int) int {
 		least = min(least, now)
 	}
 	if f.Arrival > 0 {
-		// The working set omits what is in memory. Halving the workers reveals it before they are too few.
+		// The working set omits the state in memory. Halving the workers reveals that state before they are too few.
 		least = max(least, min(f.Caching.workersFor(f.Caching.State), (now+1)/2))
 	}
 	return min(least, f.Partitions)

@@ -290,8 +290,8 @@ func (c *Catalog) In(s Scope, schema, id plan.Identifier) (*Relation, error) {
 	return nil, nil
 }
 
-// checkCase returns an error if a name is that of r in another case, and the database has a relation with
-// exactly that name.
+// checkCase returns an error if a name matches r only when case is ignored, and the database has a relation
+// with exactly that name.
 func (c *Catalog) checkCase(r *Relation, schema, name string) error {
 	for t := range c.shadowing {
 		isMeant := t.Name == name && (r.Name != name || (r.Schema != schema && t.Schema == schema))

@@ -27,7 +27,7 @@ type workingSet struct {
 	mu     sync.Mutex
 	pages  map[uint64]pageReads // by pageHash
 	shift  int                  // one page in 1<<shift is sampled
-	since  time.Time            // the counts equal those of a window that began then
+	since  time.Time            // start of the window that the counts stand for
 	halved time.Time
 }
 
