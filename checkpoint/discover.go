@@ -24,6 +24,8 @@ type Listing struct {
 	Gone []string
 	// Pinned has the ids of splits that must not move to the archive.
 	Pinned map[string]bool
+	// WholeOf is as in connectors.SourceCapabilities. It may be nil.
+	WholeOf func(id string) string
 	// More is set if the listing was truncated. The rest follows when half of it has been read.
 	More bool
 	// Unordered means that the splits may have rows of any event time, so those that a truncated listing
@@ -140,6 +142,7 @@ func Discovered(manifest *pb.Manifest, l Listing, owner func() uint32) (f Found)
 	src.Truncated = truncated
 	// Settling a split can unblock the watermark, and no snapshot may follow to record that.
 	recordWatermark(src, f.Added...)
+	src.PastSplits -= l.mergedParts(src, f.Added)
 	src.Splits = slices.DeleteFunc(src.Splits, func(s *pb.Split) bool {
 		if gone[s.Id] {
 			retireCounts(manifest, src, s)

@@ -55,6 +55,26 @@ func (l Listing) retire(manifest *pb.Manifest, src *pb.Source) map[string]bool {
 	return retired
 }
 
+// wholeOf returns the id of the split of which a split is a part, or else its argument.
+func (l Listing) wholeOf(id string) string {
+	if l.WholeOf == nil {
+		return id
+	}
+	return l.WholeOf(id)
+}
+
+// mergedParts returns the number of parts that give way to their whole, apart from those that it
+// names as its predecessor. They must not count as past splits, which would suggest deleted input.
+func (l Listing) mergedParts(src *pb.Source, added []*pb.Split) (n int64) {
+	wholes, next := byID(added), Successors(l.Now)
+	for _, s := range src.Splits {
+		if whole := l.wholeOf(s.Id); whole != s.Id && wholes[whole] != nil && next[s.Id] == "" {
+			n++
+		}
+	}
+	return n
+}
+
 // relink restores the order of reading after open splits have been replaced: a split that waited
 // for one now waits for its successor, and a sequential source follows the order of the listing.
 func (l Listing) relink(src *pb.Source) {

@@ -118,19 +118,28 @@ func samePage(round []Listing) bool {
 // them. They may have different reasons: one defers a file that it is still reading, while the other gets a new
 // version of it, which has grown since the listing.
 func (a *Agreement) sameUnsettled(round []Listing) bool {
-	unsettled, first := slices.Sorted(slices.Values(round[0].Unsettled)), byID(round[0].Now)
+	unsettled, first := slices.Sorted(slices.Values(round[0].Unsettled)), round[0].versions()
 	for _, l := range round[1:] {
 		if !slices.Equal(unsettled, slices.Sorted(slices.Values(l.Unsettled))) {
 			return false
 		}
-		own := byID(l.Now)
+		own := l.versions()
 		for _, id := range unsettled {
-			if !SameContent(first[id].GetVersion(), own[id].GetVersion(), a.Extends) {
+			if !SameContent(first[id], own[id], a.Extends) {
 				return false
 			}
 		}
 	}
 	return true
+}
+
+// versions returns the version of each listed split. Parts appear under the id of their whole.
+func (l Listing) versions() map[string]string {
+	all := make(map[string]string, len(l.Now))
+	for _, s := range l.Now {
+		all[l.wholeOf(s.Id)] = s.Version
+	}
+	return all
 }
 
 // SameContent reports whether two versions of a split have the same rows. extends may be nil.

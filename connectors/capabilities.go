@@ -37,7 +37,8 @@ type SourceCapabilities struct {
 	// If it is nil, only equal versions do.
 	Extends func(was, now string) bool
 	// WholeOf is set by a source that honors DescribeRequest.MayDivide. It returns the split of which
-	// a split is a part, or else its argument. A part has the Version of the whole.
+	// a split is a part, or else its argument. A part has the Version of the whole. Once all parts have
+	// ended, the source may list the whole in their place, as the successor of one of them.
 	WholeOf func(SplitID) SplitID
 	// Transient means that committed rows cannot be read again, as from an HTTP endpoint. A dry run does
 	// not read the source, and a recovery reports its newer rows as lost.

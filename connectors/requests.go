@@ -92,6 +92,7 @@ type DiscoverRequest struct {
 	Known         Known          // finished splits have Ended set
 	Starting      bool           // the job is starting, so all known positions are final
 	SkipLost      bool           // the user accepts the loss of deleted rows
+	MayDivide     bool           // as in DescribeRequest
 	Exhaustive    bool           // a sync waits for the result, so no shortcut may miss a split that exists
 	Notifications *Notifications // nil unless the source archives splits, and the job receives S3 notifications
 	SharedClient  SharedClientFunc

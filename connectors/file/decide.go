@@ -256,7 +256,7 @@ func (p *poll) now() time.Time {
 
 // unreadRows describes the rest of a file.
 func unreadRows(at connectors.Position) string {
-	if at == dividedPosition {
+	if isDivided(at) {
 		return "its unread rows"
 	}
 	return fmt.Sprintf("its rows after position %q", at)

@@ -17,7 +17,7 @@
 // warning that names the file. docs/connectors/files.md lists the cases and limits. With S3
 // notifications, most polls cover only the key ranges around the notified objects.
 //
-// Without Watch, a large Parquet file may have several splits; see parts.go.
+// A large Parquet file may have several splits; see parts.go.
 //
 // # Event time
 //

@@ -61,8 +61,10 @@ func (s Source) guard(
 	if s.Watch <= 0 || s.isText(path) { // text positions already have a running checksum
 		g.hashFrom = time.Now().Add(sumDelay)
 	}
-	// Each part of a divided file would have to hash all of it.
-	if g.sum == "" && v.tag == "" && s.part.isWhole() && v.size > 2*endBytes && v.size <= maxSumBytes {
+	// The first part hashes a divided file for all parts. If the file has been touched since it was
+	// listed, the others may have read different content.
+	hashes := s.part.isWhole() || (s.part.number == 1 && in.stamp().inode == v.inode)
+	if g.sum == "" && v.tag == "" && hashes && v.size > 2*endBytes && v.size <= maxSumBytes {
 		g.unhashed, g.hash = io.NewSectionReader(in, 0, in.Size()), xxh3.New()
 	}
 	return g
@@ -86,8 +88,8 @@ func (r *guardedReader) Read(ctx context.Context) (connectors.Chunk, error) {
 		return c, cmp.Or(r.verify(), err)
 	}
 	r.at = cmp.Or(c.After, r.at)
-	if r.sum != "" && c.After != "" {
-		c.After += connectors.Position(sumSeparator + r.sum)
+	if c.After != "" {
+		c.After = withChecksum(c.After, r.sum)
 	}
 	return c, err
 }
@@ -152,6 +154,14 @@ func (r *guardedReader) verify() error {
 // Lag implements connectors.Lagger.
 func (r *guardedReader) Lag() connectors.Lag {
 	return connectors.Lag{Rows: rowsLeft(r.Reader), Bytes: -1, Behind: -1}
+}
+
+// withChecksum appends a content checksum, which may be empty, to a position.
+func withChecksum(at connectors.Position, sum string) connectors.Position {
+	if sum == "" {
+		return at
+	}
+	return at + connectors.Position(sumSeparator+sum)
 }
 
 // splitChecksum splits a position into the reader's position and the content checksum, which may be empty.

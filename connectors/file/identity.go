@@ -210,7 +210,7 @@ func extends(in input, was version) bool {
 func continuesRows(in input, e *entry, c *candidate) (*continuation, error) {
 	at, content := splitChecksum(e.Position)
 	grown := e.v.size != c.v.size // only an Arrow stream or an Avro file can be appended to
-	if grown && (at == dividedPosition || !extends(in, e.v)) {
+	if grown && (isDivided(at) || !extends(in, e.v)) {
 		return nil, nil
 	}
 	intact := grown && e.v.size <= 2*endBytes

@@ -39,7 +39,7 @@ func (s Source) decode(v option.Value) connectors.Source {
 		"watch":  positiveDuration(&s.Watch),
 		"settle": positiveDuration(&s.Settle),
 		// With `watch`: the reading order of new files. Use name if new files sort after all
-		// others.
+		// others. If it is set, large Parquet files are not divided.
 		"order": func(v option.Value) { s.Order = Order(v.OneOf(string(ByTime), string(ByName))) },
 		// The dialect of CSV files.
 		"csv": option.Fields{

@@ -125,7 +125,8 @@ func (s Source) openSplit(ctx context.Context, req connectors.OpenRequest) (conn
 	at, counted := splitCount(path, req.Position)
 	columns, err := s.partitionsOf(path, schema, 1)
 	if bad := formats.AsBad(err); bad != nil {
-		return &misplaced{path: path, why: bad, read: at != ""}, nil
+		// Only the first part of a divided file becomes a dead letter.
+		return &misplaced{path: path, why: bad, read: at != "" || s.part.number > 1}, nil
 	}
 	release(columns)
 	s.known = slices.DeleteFunc(slices.Clone(s.known), s.isVirtual)

@@ -106,19 +106,17 @@ func (s Source) Capabilities() connectors.SourceCapabilities {
 // Describe implements connectors.Source.
 func (s Source) Describe(ctx context.Context, req connectors.DescribeRequest) (
 	schema *arrow.Schema, splits []connectors.Split, err error) {
-	var divided dividedFiles
 	if req.Known != nil {
 		req.Known = new(*req.Known)
-		req.Known.Splits, divided = joinParts(req.Known.Splits)
 	}
+	parts := newDivider(req.Known, req.MayDivide, req.Twins)
 	err = s.connected(ctx, nil, func(s Source) (err error) {
-		schema, splits, err = s.describe(ctx, req)
-		if err == nil && req.MayDivide && s.Watch <= 0 { // the parts of watched files would fill the manifest
-			splits, err = s.divide(ctx, req.Known, splits)
+		if schema, splits, err = s.describe(ctx, req); err == nil {
+			splits = parts.splits(ctx, s, splits)
 		}
 		return err
 	})
-	return schema, divided.restore(splits), err
+	return schema, splits, err
 }
 
 func (s Source) describe(ctx context.Context, req connectors.DescribeRequest) (

@@ -42,13 +42,13 @@ const (
 
 // Discover implements connectors.Discoverer.
 func (s Source) Discover(ctx context.Context, env connectors.DiscoverRequest) (found connectors.Discovery, err error) {
-	var divided dividedFiles // by an earlier start without Watch
-	env.Known.Splits, divided = joinParts(env.Known.Splits)
+	parts := newDivider(&env.Known, env.MayDivide, env.Twins)
 	err = s.connected(ctx, env.SharedClient, func(s Source) (err error) {
-		found, err = s.discover(ctx, env)
+		if found, err = s.discover(ctx, env); err == nil {
+			found.Splits = parts.splits(ctx, s, found.Splits)
+		}
 		return err
 	})
-	found.Splits = divided.restore(found.Splits)
 	found.Pinned = partIDs(found.Splits)
 	return found, err
 }

@@ -357,11 +357,12 @@ func requiredInputs(manifest *pb.Manifest, p *plan.Plan, n *plan.Node) (inputs [
 			return nil, false
 		}
 		input := &pb.RequiredInput{Location: plan.Hash(source.Source.Identity)}
+		whole := wholeOf(source) // the next build may divide a split differently
 		for _, s := range src.Splits {
 			if !s.Bounded { // its oldest records may expire
 				return nil, false
 			}
-			input.Splits = append(input.Splits, s.Id)
+			input.Splits = append(input.Splits, whole(s.Id))
 		}
 		inputs = append(inputs, input)
 	}

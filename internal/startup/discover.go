@@ -21,14 +21,17 @@ type Lister struct {
 	Exhaustive bool
 	// By source. Each result takes a pass over the plan, and a source may be listed several times a second.
 	watermarks map[string]func() plan.Watermarks
+	mayDivide  map[string]func() bool
 }
 
 // NewLister returns a Lister for the sources of a plan.
 func NewLister(env *Env, p *plan.Plan) Lister {
 	l := Lister{Env: env, Plan: p, watermarks: map[string]func() plan.Watermarks{}}
+	l.mayDivide = map[string]func() bool{}
 	for _, n := range p.Nodes {
 		if n.Source != nil {
 			l.watermarks[n.Name] = sync.OnceValue(func() plan.Watermarks { return p.WatermarksOf(n) })
+			l.mayDivide[n.Name] = sync.OnceValue(func() bool { return mayDivide(p, n) })
 		}
 	}
 	return l
@@ -79,6 +82,7 @@ func (l Lister) listingOf(manifest *pb.Manifest, src *pb.Source) checkpoint.List
 	listing := checkpoint.ListingOf(manifest, src)
 	watermarks := l.watermarks[src.Name]()
 	listing.At, listing.IdleAfter = l.Env.Clock.Now(), idleTimeoutOf(src, watermarks)
+	listing.WholeOf = wholeOf(l.Plan.Node(src.Name))
 	listing.Unordered = isUnordered(watermarks)
 	listing.ByClock = watermarks.ByClock(listing.At)
 	return listing
@@ -91,6 +95,7 @@ func (l Lister) list(ctx context.Context, manifest *pb.Manifest, source string, 
 		Env:          l.Env.ForConnectors(manifest.Run),
 		Known:        *knownOf(manifest, source),
 		Starting:     starting,
+		MayDivide:    l.mayDivide[source](),
 		Exhaustive:   l.Exhaustive,
 		SkipLost:     l.Plan.Node(source).Source.SkipLost,
 		SharedClient: l.Env.clients.Of(source),

@@ -162,9 +162,9 @@ func (a *analysis) requireInputs(failed *pb.Result, n *plan.Node) error {
 		if i < 0 || !slices.Contains(build.GetSources(), source.Name) {
 			continue
 		}
-		isListed := map[string]bool{}
+		isListed, whole := map[string]bool{}, wholeOf(source)
 		for _, s := range checkpoint.SourceOf(a.Manifest, source.Name).GetSplits() {
-			isListed[s.Id] = true
+			isListed[whole(s.Id)] = true
 		}
 		for _, id := range failed.Failure.Inputs[i].Splits {
 			if !isListed[id] {

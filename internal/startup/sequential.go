@@ -104,14 +104,21 @@ func needsOrder(p *plan.Plan, source *plan.Node) bool {
 	return p.NeedsOrder(source, isOrdered) != nil
 }
 
+// wholeOf returns a source's connectors.SourceCapabilities.WholeOf for the ids in a manifest. It is
+// never nil.
+func wholeOf(source *plan.Node) func(id string) string {
+	whole := connectors.OfSource(source.Impl).WholeOf
+	if whole == nil {
+		return func(id string) string { return id }
+	}
+	return func(id string) string { return string(whole(connectors.SplitID(id))) }
+}
+
 // hasOpenParts reports whether a source has yet to finish a split that it has divided.
 func hasOpenParts(manifest *pb.Manifest, source *plan.Node) bool {
-	wholeOf := connectors.OfSource(source.Impl).WholeOf
-	if wholeOf == nil {
-		return false
-	}
+	whole := wholeOf(source)
 	for _, s := range checkpoint.SourceOf(manifest, source.Name).GetSplits() {
-		if id := connectors.SplitID(s.Id); !s.Ended && wholeOf(id) != id {
+		if (!s.Ended || s.Interrupted) && whole(s.Id) != s.Id {
 			return true
 		}
 	}

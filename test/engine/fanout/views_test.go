@@ -14,6 +14,7 @@ import (
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/internal/sql/session"
+	"github.com/sabot-stream/sabot/internal/testutil/runtest"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/objstore/mem"
 	"github.com/sabot-stream/sabot/run"
@@ -48,6 +49,51 @@ func viewRows(t *testing.T, bucket *mem.Bucket) string {
 		}
 	}
 	return text.String()
+}
+
+func TestTasksShareAWatchedFile(t *testing.T) {
+	tier.Integration(t)
+	t.Chdir(t.TempDir())
+	body := runtest.LargeParquet(t)
+	job := func() *sabot.Job {
+		return sqljob.Parse("shop.sql", `create table t with (connector = 'file', url = '*.parquet', watch = '1s');
+			create materialized view v as select count(*) n, sum(id) s from t`, nil)
+	}
+	synctest.Test(t, func(t *testing.T) {
+		o := newRig(t, workload{}).options
+		o.Rate = 10_000
+		invocation := o
+		var readers atomic.Int64
+		invocation.InvokeTask = func(ctx context.Context, payload []byte) ([]byte, error) {
+			m, _, _ := checkpoint.Store{Bucket: o.Store, Paths: checkpoint.NewPaths("shop")}.ReadBare(ctx)
+			groups := map[uint32]bool{}
+			for _, s := range checkpoint.Splits(m) {
+				if !s.Ended {
+					groups[s.Group] = true
+				}
+			}
+			if len(groups) == 4 {
+				readers.Add(1)
+			}
+			return run.Task(ctx, job(), o, payload)
+		}
+		for _, name := range []string{"a.parquet", "b.parquet"} {
+			if err := os.WriteFile(name, body, 0o600); err != nil {
+				t.Fatal(err)
+			}
+			res, err := run.Invoke(t.Context(), job(), invocation)
+			if n := readers.Swap(0); err != nil || res.End != run.InvocationIdle || n == 0 {
+				t.Fatalf("%s: %d tasks ran with four readers, and the invocation ended with %#v, %v", name, n, res, err)
+			}
+		}
+		db := session.Open(session.Options{Bucket: o.Store})
+		defer db.Close()
+		var got strings.Builder
+		err := db.Session().Run(t.Context(), "query", "select * from shop.v", session.CSV(&got))
+		if want := "n,s\n440000,48399780000\n"; err != nil || got.String() != want {
+			t.Errorf("the view has %q and the error %v, want %q", got.String(), err, want)
+		}
+	})
 }
 
 // The number of tasks depends on the longest path through the job, not on the number of its stages.

@@ -132,12 +132,13 @@ func TestAFileIsDividedUnlessItsOrderMatters(t *testing.T) {
 	body := string(runtest.LargeParquet(t))
 	for _, c := range []struct {
 		columns, options, query string
-		splits                  int
+		splits                  uint64
 	}{
 		{"", "", "select id from t where id < 9", 4},
 		{"", "", "select word, count(*) from t group by 1 order by 2, 1 limit 1", 4},
 		{"", "", "select count(*) from t a join t b using (id) where id < 9", 4},
-		{"", ", watch = '1s'", "select count(*) from t", 1},
+		{"", ", watch = '1h'", "select count(*) from t", 4},
+		{"", ", watch = '1s', order = 'name'", "select count(*) from t", 1},
 		{"", "", "select distinct on (word) id from t order by word, proctime()", 1},
 		{"", "", "select string_agg(word, '') from t where id < 9", 1},
 		{"(at timestamptz, watermark for at as at)", "", "select count(*) from tumble(t, '1 hour') group by window_end", 1},
@@ -147,8 +148,8 @@ func TestAFileIsDividedUnlessItsOrderMatters(t *testing.T) {
 			write(t, "in.parquet", body)
 			play(t, fmt.Sprintf("create table t %s with (connector = 'file', url = '*.parquet'%s); "+
 				"create materialized view v as %s", c.columns, c.options, c.query))
-			if got := storedSources(t)[0].Splits; len(got) != c.splits {
-				t.Errorf("got %d splits, want %d", len(got), c.splits)
+			if got := storedSources(t)[0].LastOrdinal; got != c.splits {
+				t.Errorf("got %d splits, want %d", got, c.splits)
 			}
 		})
 	}
@@ -179,6 +180,78 @@ func TestEditsOverADividedFile(t *testing.T) {
 	play(t, script)
 	expect(t, "w", "id", "0 1")
 	expect(t, "v", "n", "200000")
+}
+
+func TestWorkersShareTheFilesOfAWatchedFolder(t *testing.T) {
+	tier.Integration(t)
+	t.Chdir(t.TempDir())
+	body := string(runtest.LargeParquet(t))
+	write(t, "a.parquet", body)
+	script := `create table t with (connector = 'file', url = '*.parquet', watch = '1s');
+		create materialized view v as select count(*) || ',' || sum(id) r from t;`
+	hasMerged := func(files int) func(*pb.Manifest) bool {
+		return func(m *pb.Manifest) bool {
+			src := m.Sources[0]
+			return len(src.Splits) == files && src.PastRows == int64(files)*runtest.LargeRows
+		}
+	}
+	synctest.Test(t, func(t *testing.T) {
+		c := runtest.NewCluster(t, nil)
+		c.Opt.Checkpoint, c.Opt.Rate = time.Second, 10_000
+		co := startFourWorkers(c, script)
+		c.Wait(co, "one entry for the first file", hasMerged(1))
+		generation := c.Manifest().Generation
+
+		write(t, "b.parquet", body)
+		c.Wait(co, "rows of all parts", func(m *pb.Manifest) bool {
+			readers := map[uint32]bool{}
+			for _, s := range m.Sources[0].Splits {
+				if s.Rows > 0 && !s.Ended {
+					readers[s.Group] = true
+				}
+			}
+			return len(readers) == 4
+		})
+		if c.Manifest().Generation != generation {
+			t.Error("the workers have restarted for the new parts")
+		}
+		co.Kill()
+		co = c.Coordinator()
+		c.Wait(co, "one entry for each file", hasMerged(2))
+		co.Kill()
+		runtest.SameRows(t, "the view", []string{"440000,48399780000"}, clusterRows(c))
+		if n := c.Manifest().Sources[0].PastSplits; n != 0 {
+			t.Errorf("%d splits count as deleted", n)
+		}
+	})
+}
+
+func TestEditsOverAWatchedDividedFile(t *testing.T) {
+	tier.Integration(t)
+	t.Chdir(t.TempDir())
+	body := runtest.LargeParquet(t)
+	damaged := slices.Clone(body)
+	clear(damaged[len(body)*50/100 : len(body)*60/100])
+	write(t, "a.parquet", string(body))
+	script := `create table t with (connector = 'file', url = '*.parquet', watch = '1s');
+		create materialized view v as select count(id) n from t where id >= 0;`
+	play(t, script)
+	play(t, script)
+	script = strings.Replace(script, ">= 0", ">= 20000", 1) // merged parts must not pass for lost input
+	play(t, script)
+	expect(t, "v", "n", "200000")
+
+	script += "create materialized view w as select sum(id % 2) n from t;"
+	play(t, script)
+	write(t, "b.parquet", string(damaged)) // for both twins
+	play(t, script)
+	expect(t, "v", "n", "360000")
+	script += `create table o with (connector = 'stdout', begin = 'now'); insert into o select id from t where id < 0`
+	play(t, script)
+	write(t, "b.parquet", string(body))
+	play(t, script)
+	expect(t, "v", "n", "400000")
+	expect(t, "w", "n", "220000")
 }
 
 func TestADividedFileIsReplaced(t *testing.T) {
