@@ -3,6 +3,7 @@ package run
 import (
 	"cmp"
 	"context"
+	"fmt"
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
@@ -10,6 +11,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/control/request"
 	"github.com/sabot-stream/sabot/internal/coord/scaling"
 	"github.com/sabot-stream/sabot/internal/node"
+	"github.com/sabot-stream/sabot/internal/node/autoscale"
 	"github.com/sabot-stream/sabot/internal/plan/outline"
 	"github.com/sabot-stream/sabot/internal/planner"
 	"github.com/sabot-stream/sabot/internal/startup"
@@ -47,6 +49,13 @@ func Coordinate(ctx context.Context, job *sabot.Job, o Options, network node.Net
 	if err := o.defaults(); err != nil {
 		return Result{}, err
 	}
+	var workers autoscale.Service
+	if o.ecsService != "" {
+		var err error
+		if workers, err = autoscale.ECS(ctx, o.ecsService); err != nil {
+			return Result{}, fmt.Errorf("--ecs-service: %w", err)
+		}
+	}
 	ctx, end := o.forConnectors(ctx)
 	defer end()
 	outcome, err := node.Coordinator{
@@ -55,6 +64,7 @@ func Coordinate(ctx context.Context, job *sabot.Job, o Options, network node.Net
 		Coordination: o.coordination(job),
 		Network:      network,
 		Scaling:      scaling.Limits{Min: o.MinWorkers, Max: o.MaxWorkers, Settle: o.ScaleDown},
+		Workers:      workers,
 		Metrics:      o.Probes.Metrics,
 	}.Run(ctx)
 	return resultOf(job, o.Bucket, outcome), err

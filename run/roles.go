@@ -40,6 +40,7 @@ func roleMain[R jobcmd.Command, P any](build func(P) *sabot.Job, opts []Option[P
 func executeCoordinator(ctx context.Context, f jobcmd.Coordinator, opt Options, stdout, stderr io.Writer,
 	job *sabot.Job) int {
 	opt.Wait, opt.MinWorkers, opt.MaxWorkers, opt.ScaleDown = true, f.MinWorkers, f.MaxWorkers, f.ScaleDown
+	opt.ecsService = f.ECSService
 	opt.tokenFile = f.Security.TokenFile
 	opt.Notice = func(text string) { opt.Log.Warn(text) }
 	if f.CloudWatch {

@@ -148,7 +148,8 @@ type Options struct {
 	ownsProcess bool // the job is not embedded, so it may tune the Go runtime
 	// tokenFile holds the token that enables actions in the web UI. The default is $SABOT_TOKEN.
 	tokenFile   string
-	issuesToken bool // as in node.Telemetry
+	ecsService  string // ARN of the service that a coordinator resizes
+	issuesToken bool   // as in node.Telemetry
 	// autoMemory derives Memory from the cgroup or the machine, if it is 0.
 	autoMemory bool
 	https      *tls.Config // see HTTPS

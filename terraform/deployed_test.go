@@ -54,6 +54,7 @@ func TestECSExample(t *testing.T) {
 	}
 	w.aws.checkFlights(worker.process, bucket, w.aws.putFlights(bucket))
 	checkAlarms(leader.process, all, "flights")
+	w.aws.checkScaling(leader.process, all)
 	for _, k := range []task{leader, standby, worker} {
 		k.wait("a healthy task", k.healthy)
 	}
@@ -68,6 +69,29 @@ func TestECSExample(t *testing.T) {
 			t.Errorf("the page does not show a running job: %s", page)
 		}
 	}
+}
+
+// checkScaling checks that the example's leader can resize the workers' service, and that its role
+// reaches no other service. moto ignores the conditions of the policy.
+func (m aws) checkScaling(leader *process, all map[string]resource) {
+	update := func(as credentials, service string) (int, []byte) {
+		request := fields{"cluster": "sabot-flights", "service": service, "desiredCount": 0}
+		return m.try(as, "ecs", "POST", "/", m.encode(request),
+			map[string]string{"Content-Type": "application/x-amz-json-1.1", "X-Amz-Target": ecsAPI + "UpdateService"})
+	}
+	for module, service := range map[string]string{"role": "worker", "coordinator_role[0]": "coordinator"} {
+		role := all["module.flights.module."+module+".aws_iam_role.job"].text(m.t, "arn")
+		if status, body := update(m.assume(role), service); status != http.StatusForbidden {
+			m.t.Errorf("%s has updated the service %s: %d %s", role, service, status, body)
+		}
+	}
+	m.ok(update(admin, "worker"))
+	leader.wait("the leader to restore the workers", func() bool {
+		var found struct{ Services []struct{ DesiredCount int } }
+		request := fields{"cluster": "sabot-flights", "services": []string{"worker"}}
+		m.rpc(admin, "ecs", ecsAPI+"DescribeServices", request, &found)
+		return found.Services[0].DesiredCount > 0
+	})
 }
 
 // TestJobFiles runs the sabot program on Lambda and ECS, with secrets, files, a key and a boundary.

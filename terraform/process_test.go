@@ -183,6 +183,9 @@ func (f function) deliver(m aws, messages, rows int) {
 	f.invoke(m.encode(fields{"Records": records}), rows)
 }
 
+// ecsAPI precedes an action in the header X-Amz-Target.
+const ecsAPI = "AmazonEC2ContainerServiceV20141113."
+
 // task is a running container of an ECS service.
 type task struct {
 	*process
@@ -197,7 +200,6 @@ type task struct {
 // first of the addresses, which are those of the coordinators or the SQL server, unless it is a worker.
 func (m aws) startTask(cluster, service, program string, addrs ...string) task {
 	m.t.Helper()
-	const api = "AmazonEC2ContainerServiceV20141113."
 	var found struct {
 		Services       []struct{ TaskDefinition string }
 		TaskDefinition struct {
@@ -209,8 +211,9 @@ func (m aws) startTask(cluster, service, program string, addrs ...string) task {
 			}
 		}
 	}
-	m.rpc(admin, "ecs", api+"DescribeServices", fields{"cluster": cluster, "services": []string{service}}, &found)
-	m.rpc(admin, "ecs", api+"DescribeTaskDefinition", fields{"taskDefinition": found.Services[0].TaskDefinition}, &found)
+	m.rpc(admin, "ecs", ecsAPI+"DescribeServices", fields{"cluster": cluster, "services": []string{service}}, &found)
+	m.rpc(admin, "ecs", ecsAPI+"DescribeTaskDefinition",
+		fields{"taskDefinition": found.Services[0].TaskDefinition}, &found)
 	container, page := found.TaskDefinition.ContainerDefinitions[0], freeport.Must(m.t)
 	source, tmp := freeport.Must(m.t), m.t.TempDir()
 	local := strings.NewReplacer("0.0.0.0:7070", addrs[0], "0.0.0.0:8080", page, "/tmp", tmp,

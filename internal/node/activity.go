@@ -27,7 +27,8 @@ import (
 // safe for concurrent use.
 type activity struct {
 	clock   clock.Clock
-	advisor *autoscale.Advisor // only in a coordinator with --http or --cloudwatch
+	advisor *autoscale.Advisor // only in a coordinator with --http or --ecs-service
+	resizer *autoscale.Resizer // only in a coordinator with --ecs-service
 	serves  bool               // the process has clients, and outlives the failures of its job
 	watch   metered.Watch      // records bucket failures
 	monitor health.Monitor
@@ -51,6 +52,11 @@ type failure struct {
 }
 
 func (a *activity) hasFailed() bool { return a.failure.Load() != nil }
+
+// isFailing reports whether the job has failed recently, or its workers cannot be scaled.
+func (a *activity) isFailing() bool {
+	return a.monitor.Failing() || (a.resizer != nil && a.resizer.Failing())
+}
 
 // status returns the coordinator's status or, if it is not running, only the state of the bucket.
 func (a *activity) status() (s coord.Status) {
@@ -125,7 +131,7 @@ func statusOf(d *coord.Driver) (coord.Status, error) {
 
 func (a *activity) coordinatorState(st coord.Status) *telemetry.Coordinator {
 	s := &telemetry.Coordinator{Workers: len(st.Workers), Stuck: len(st.Why().Stuck), Lag: map[string]telemetry.Lag{}}
-	s.Failed, s.Stalled, s.Shuffled = a.monitor.Failing(), a.monitor.Stalled(), st.Shuffled
+	s.Failed, s.Stalled, s.Shuffled = a.isFailing(), a.monitor.Stalled(), st.Shuffled
 	s.Failed = s.Failed || checkpoint.IsDegraded(st.Manifest)
 	s.RetainedLogs = st.RetainedLogs()
 	for source, l := range coord.LagOf(st.Splits) {

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"io"
-	"math"
 	"time"
 
 	"github.com/sabot-stream/sabot/checkpoint"
@@ -26,7 +25,7 @@ func (l *leader) reportMetrics(ctx context.Context, d *coord.Driver) {
 	for running := true; running; {
 		running = h.Clock.Sleep(ctx, reportInterval) == nil
 		now := h.Clock.Now()
-		report := cloudwatch.Health{Failed: h.activity.monitor.Failing(), Stalled: h.activity.monitor.Stalled()}
+		report := cloudwatch.Health{Failed: h.activity.isFailing(), Stalled: h.activity.monitor.Stalled()}
 		if manifest := d.Manifest(); manifest != nil {
 			report.DeadLetters, report.LateRows = l.takeUnreported(countsOf(manifest))
 			report.Failed = report.Failed || checkpoint.IsDegraded(manifest) || h.activity.hasFailed()
@@ -44,7 +43,6 @@ func (l *leader) reportMetrics(ctx context.Context, d *coord.Driver) {
 		if lag >= 0 {
 			metrics = append(metrics, cloudwatch.Metric{Name: "LagSeconds", Unit: "Seconds", Value: lag.Seconds()})
 		}
-		metrics = append(metrics, scalingMetrics(h.activity.advisor)...)
 		err := errors.Join(
 			cloudwatch.Write(to, h.Job.Name, now, nil, metrics...),
 			cloudwatch.WriteSlowSinks(to, h.Job.Name, now, report.SlowSinks))
@@ -70,23 +68,4 @@ func reportWaiting(h *host, to io.Writer, now time.Time) {
 	if err := cloudwatch.Write(to, h.Job.Name, now, nil, cloudwatch.Health{}.Metrics()...); err != nil {
 		h.Log.Warn("could not report metrics", "error", err)
 	}
-}
-
-// scalingMetrics returns the metric for autoscaling, if it is known. Only a cluster has an advisor.
-func scalingMetrics(advisor *autoscale.Advisor) []cloudwatch.Metric {
-	if advisor == nil {
-		return nil
-	}
-	s, ok := advisor.Decision()
-	if !ok || s.Present == 0 {
-		return nil
-	}
-	return []cloudwatch.Metric{{Name: "WantedWorkersPercent", Unit: "Percent", Value: wantedPercent(s.Workers, s.Present)}}
-}
-
-// wantedPercent returns wanted as a percentage of present. Application Auto Scaling multiplies the
-// current capacity by it and rounds up, so we round down: of 3 workers, 66.66% gives 2, but 66.67%
-// gives 3.
-func wantedPercent(wanted, present int) float64 {
-	return math.Floor(10_000*float64(wanted)/float64(present)) / 100
 }

@@ -29,7 +29,8 @@ type Coordinator struct {
 	Coordination
 	Network Network
 	Scaling scaling.Limits
-	Metrics io.Writer // receives metrics for CloudWatch; may be nil
+	Workers autoscale.Service // the leader keeps it at the advised size; may be nil
+	Metrics io.Writer         // receives metrics for CloudWatch; may be nil
 }
 
 // Network connects a coordinator to the other processes. Endpoint.Network returns that of gRPC.
@@ -52,11 +53,14 @@ type Network struct {
 func (c Coordinator) Run(ctx context.Context) (_ Outcome, err error) {
 	c.Flags.Cluster = true
 	a := &activity{clock: c.Clock}
-	if c.Telemetry.HTTP != "" || c.Metrics != nil {
+	if c.Telemetry.HTTP != "" || c.Workers != nil {
 		a.advisor = autoscale.NewAdvisor(c.Scaling, c.Clock)
 		if c.Network.shareAdvice != nil {
 			c.Network.shareAdvice(a.advisor)
 		}
+	}
+	if c.Workers != nil {
+		a.resizer = autoscale.NewResizer(a.advisor, c.Workers, c.Log)
 	}
 	h, err := c.open(ctx, a)
 	if err != nil {
@@ -113,7 +117,13 @@ func (c Coordinator) runTerm(ctx context.Context, l *leader) (Outcome, error) {
 		}
 		return nil
 	}
-	outcome, err := l.run(ctx, t, accept, sampleLoad)
+	resize := func(ctx context.Context) error {
+		if resizer := l.host.activity.resizer; resizer != nil {
+			resizer.Run(ctx)
+		}
+		return nil
+	}
+	outcome, err := l.run(ctx, t, accept, sampleLoad, resize)
 	if err == nil && outcome.finished() && start.MoreInput {
 		c.Notice("There is more input: start the coordinator and the workers again to read it.")
 	}

@@ -1,6 +1,5 @@
 """Fills the gaps in moto that these tests would hit. Python imports this file at startup."""
 
-from moto.applicationautoscaling.responses import ApplicationAutoScalingResponse
 from moto.awslambda.models import LambdaBackend
 from moto.core.authorization import ActionAuthenticatorMixin
 from moto.ecs.exceptions import ClusterNotFoundException
@@ -10,8 +9,6 @@ from moto.glue.responses import GlueResponse
 from moto.secretsmanager.responses import SecretsManagerResponse
 from moto.ssm.responses import SimpleSystemManagerResponse
 
-ApplicationAutoScalingResponse.list_tags_for_resource = lambda self: '{"Tags": {}}'
-
 # moto would run the function in Docker. Leave the messages in the queue, for the test to deliver.
 LambdaBackend.send_sqs_batch = lambda *args: False
 
@@ -20,6 +17,16 @@ SecretsManagerResponse._determine_resource = lambda self: self._get_param("Secre
 SimpleSystemManagerResponse._determine_resource = (
     lambda self: self._get_param("Name") or (self._get_param("Names") or ["*"])[0]
 )
+
+
+def service_arn(request):
+    """Returns the ECS service that a request describes or updates."""
+    p = request._get_param
+    name = p("service") or (p("services") or ["*"])[0]
+    return f"arn:aws:ecs:{request.region}:{request.current_account}:service/{p('cluster')}/{name}"
+
+
+EC2ContainerServiceResponse._determine_resource = service_arn
 
 create_service = Service.__init__
 

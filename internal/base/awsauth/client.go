@@ -61,6 +61,17 @@ func (s *Session) Glue(ctx context.Context, region, endpoint string) (*Client, e
 	return s.client(glue, region, endpoint), nil
 }
 
+// ECS returns a client for Amazon ECS, at the configured URL or else that of the region. It sends no
+// request. Errors are of kind Invalid.
+func (s *Session) ECS(ctx context.Context, region string) (*Client, error) {
+	ecs := service{sdkID: "ECS", name: "ecs", target: "AmazonEC2ContainerServiceV20141113"}
+	endpoint, err := s.serviceURL(ctx, ecs.sdkID, ecs.name, region)
+	if err != nil {
+		return nil, base.WithKind(base.Invalid, fmt.Errorf("find the endpoint of ECS: %w", err))
+	}
+	return s.client(ecs, region, endpoint), nil
+}
+
 func (s *Session) client(api service, region, url string) *Client {
 	return &Client{session: s, service: api, region: region, url: url, http: s.httpClient(0), clock: clock.Real()}
 }

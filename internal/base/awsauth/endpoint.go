@@ -55,7 +55,7 @@ func (s *Session) serviceURL(ctx context.Context, sdkID, name, region string) (s
 		return url, nil
 	}
 	// The SDK does not export its table of the partitions' domains. The credential chain links the
-	// client for OIDC, whose hosts have the same form as those of Lambda and Glue.
+	// client for OIDC, whose hosts have the same form as those of Lambda, Glue and ECS.
 	options := ssooidc.NewFromConfig(s.config).Options().EndpointOptions
 	oidc, err := ssooidc.NewDefaultEndpointResolverV2().ResolveEndpoint(ctx, ssooidc.EndpointParameters{
 		Region:       aws.String(region),

@@ -215,8 +215,7 @@ func (j Job) ECS() []Item {
 	j.Secrets += ecsTokens
 	return j.bill(items, j.ClusterRequests(workers), j.sqlOnECS(),
 		j.Network.ofTasks(coordinators+workers+j.Servers.Count),
-		cloudWatch(healthMetrics+scalingMetrics+j.slotMetrics(), healthMetrics+problemMetrics+2*scalingMetrics,
-			perMonth(reportInterval)))
+		cloudWatch(healthMetrics+j.slotMetrics(), healthMetrics+problemMetrics, perMonth(reportInterval)))
 }
 
 // Kubernetes returns the cost of the chart's resource requests on EKS, of the control plane, and of

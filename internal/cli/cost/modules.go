@@ -39,7 +39,6 @@ const (
 	healthMetrics          = 6 // of a coordinator; each has an alarm
 	problemMetrics         = 4 // these have an alarm too, but no data in a healthy job without a slot
 	metricsPerSlot         = 2 // of those
-	scalingMetrics         = 1 // target tracking creates two alarms for it
 	invocationAlarmMetrics = 2
 )
 

@@ -121,7 +121,6 @@ func TestCountsMatch(t *testing.T) {
 		{"terraform/modules/alarms/main.tf", `{ metric = "`, healthMetrics + problemMetrics},
 		{lambdaModule, `= "(Invocations|Errors|Throttles|Duration)"`, invocationAlarmMetrics},
 		{lambdaModule, `optional\(number, [1-9]`, functionAlarms},
-		{ecsModule, `customized_metric_specification`, scalingMetrics},
 		{ecsModule, `= "SABOT_\w*TOKEN"`, ecsTokens},
 		// Only the single container overrides the checkpoint interval, and nothing enables Container Insights.
 		{"terraform/[me]*/*/main.tf", `SABOT_CHECKPOINT|--checkpoint|checkpoint =|containerInsights`, 0},
@@ -135,7 +134,7 @@ func TestCountsMatch(t *testing.T) {
 
 func TestEveryResourceIsPricedOrFree(t *testing.T) {
 	// Two of the alarms exist only for the sinks and the RDS instances that the user lists.
-	priced := strings.Fields(`appautoscaling_policy cloudwatch_event_rule cloudwatch_log_group cloudwatch_log_group
+	priced := strings.Fields(`cloudwatch_event_rule cloudwatch_log_group cloudwatch_log_group
 		cloudwatch_log_group cloudwatch_metric_alarm cloudwatch_metric_alarm cloudwatch_metric_alarm ecs_service ecs_service
 		cloudwatch_metric_alarm lambda_event_source_mapping lambda_function lambda_function
 		scheduler_schedule secretsmanager_secret service_discovery_private_dns_namespace sqs_queue`)

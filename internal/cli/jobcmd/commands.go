@@ -27,6 +27,7 @@ type Coordinator struct {
 	MinWorkers int              `help:"Minimum number of workers that /v1/scaling recommends (default ${default})." default:"1" placeholder:"N"`
 	MaxWorkers int              `help:"Maximum number of workers that /v1/scaling recommends; 0: the number of partitions." default:"0" placeholder:"N"`
 	ScaleDown  time.Duration    `help:"Stabilization window before /v1/scaling recommends fewer workers (default ${default}). The cooldown between increases is a tenth of it." default:"10m" placeholder:"DURATION"`
+	ECSService string           `name:"ecs-service" help:"ECS service that runs the workers. The leader sets its desired count to the number that /v1/scaling recommends." placeholder:"ARN"`
 	CloudWatch bool             `name:"cloudwatch" help:"Write metrics to standard output in CloudWatch's embedded metric format."`
 	Security   control.Security `embed:""`
 }

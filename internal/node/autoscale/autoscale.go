@@ -1,5 +1,6 @@
 // Package autoscale samples the load of a job on its leader, and recommends a number of workers.
-// The model is in package scaling.
+// The model is in package scaling. On Kubernetes, KEDA polls the number. ECS has no autoscaler that
+// takes a number, so a [Resizer] sets it there.
 package autoscale
 
 import (
@@ -28,18 +29,20 @@ type Advisor struct {
 	OfLeader func() []byte
 
 	clock   clock.Clock
+	minimum int
 	tracker *scaling.Tracker
 	last    atomic.Pointer[measurement] // nil until this process leads
 }
 
 type measurement struct {
 	scaling.Status
-	lag time.Duration // -1: unknown
+	lag     time.Duration // -1: unknown
+	decided int           // as from Tracker.Decided
 }
 
 // NewAdvisor returns an advisor without samples.
 func NewAdvisor(l scaling.Limits, c clock.Clock) *Advisor {
-	return &Advisor{clock: c, tracker: scaling.NewTracker(l)}
+	return &Advisor{clock: c, minimum: max(1, l.Min), tracker: scaling.NewTracker(l)}
 }
 
 // Run samples the load until ctx is canceled. It stores each decision in the manifest, from which the advisor of
@@ -64,7 +67,27 @@ func (a *Advisor) observe(st coord.Status) {
 		a.tracker.Resume(int(st.Manifest.AdvisedWorkers))
 	}
 	sample, lag := SampleOf(st, a.clock.Now())
-	a.last.Store(&measurement{a.tracker.Observe(sample), lag})
+	status := a.tracker.Observe(sample)
+	a.last.Store(&measurement{Status: status, lag: lag, decided: a.tracker.Decided()})
+}
+
+// target is the size that the workers' service should have.
+type target struct {
+	workers   int
+	isMinimum bool // a larger size is acceptable too
+}
+
+// target returns the size for a Resizer. ok is false before the first sample.
+func (a *Advisor) target() (t target, ok bool) {
+	m := a.last.Load()
+	if m == nil {
+		return t, false
+	}
+	if m.decided == 0 {
+		// The advice only repeats the connected workers. Obeying it would stop tasks that are starting.
+		return target{workers: a.minimum, isMinimum: true}, true
+	}
+	return target{workers: m.decided}, true
 }
 
 // SampleOf returns the scaling model's input and the highest source lag, or -1 if the lag is

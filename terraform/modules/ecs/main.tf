@@ -28,6 +28,7 @@ locals {
       memory = 512
       command = concat(
         ["coordinator", "--listen=0.0.0.0:7070", "--min-workers=${var.workers.min}", "--max-workers=${var.workers.max}"],
+        ["--ecs-service=${local.worker_service}"],
         [for name, source in var.http_sources : "--relay=${name}=0.0.0.0:${source.port}"],
       )
     }
@@ -61,6 +62,7 @@ module "files" {
   job          = var.job
   bucket       = var.bucket
   role         = module.role.name
+  extra_roles  = module.coordinator_role[*].name
   files        = var.files
   secret_files = var.secret_files
 }
@@ -72,7 +74,6 @@ module "removal" {
   job    = var.job
   protects = [
     aws_ecs_service.leader.id,
-    aws_appautoscaling_policy.worker[*].id,
     aws_vpc_security_group_ingress_rule.job.id,
     aws_vpc_security_group_ingress_rule.sql_cidrs[*].id,
     aws_vpc_security_group_ingress_rule.sql_security_groups[*].id,
@@ -106,7 +107,7 @@ resource "aws_ecs_task_definition" "role" {
   cpu                      = each.value.cpu
   memory                   = each.value.memory
   execution_role_arn       = module.start.arn
-  task_role_arn            = module.role.arn
+  task_role_arn            = each.key == "coordinator" ? one(module.coordinator_role[*].arn) : module.role.arn
   skip_destroy             = true # a rollback needs the previous revision
   runtime_platform {
     cpu_architecture        = upper(var.architecture)
@@ -136,7 +137,7 @@ resource "aws_ecs_task_definition" "role" {
         var.environment,
         { for flag, value in var.parameters : "SABOT_${upper(replace(flag, "-", "_"))}" => value },
         {
-          SABOT_AS                = module.removal.job # the alarms and the scaling policy look for metrics of this name
+          SABOT_AS                = module.removal.job # the alarms look for metrics of this name
           SABOT_CLOUDWATCH        = "true"
           SABOT_BUCKET            = local.state
           SABOT_HTTP              = "0.0.0.0:8080"
@@ -211,7 +212,8 @@ resource "aws_ecs_service" "leader" {
       error_message = "The job could not start, so ECS has rolled it back. For the cause, run: aws logs tail ${aws_cloudwatch_log_group.job.name}"
     }
   }
-  depends_on = [aws_vpc_security_group_egress_rule.job]
+  # Coordinators resize the workers' service, so they must start after it exists, and stop before it is drained.
+  depends_on = [aws_vpc_security_group_egress_rule.job, aws_ecs_service.worker, aws_iam_role_policy.scaling]
 }
 
 # ECS tells Terraform that a deployment has failed, but not why. This step runs while the service waits. It must not
@@ -266,7 +268,7 @@ resource "aws_ecs_service" "worker" {
   }
   health_check_grace_period_seconds = 300
   lifecycle {
-    ignore_changes = [desired_count] # the scaling policy sets it
+    ignore_changes = [desired_count] # the leading coordinator sets it
   }
   depends_on = [aws_ecs_cluster_capacity_providers.job]
 }

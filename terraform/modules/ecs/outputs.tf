@@ -14,8 +14,13 @@ output "token_secret" {
 }
 
 output "role" {
-  description = "Name of the tasks' role. Attach policies to it for anything else that the job uses."
+  description = "Name of the role of the workers, or of the container. Attach policies to it for anything else that the job uses."
   value       = module.role.name
+}
+
+output "coordinator_role" {
+  description = "Name of the coordinators' role, which needs the same policies for sources and sinks. Null for one container."
+  value       = one(module.coordinator_role[*].name)
 }
 
 output "log_group" {

@@ -11,6 +11,7 @@ terraform {
 data "aws_partition" "current" {}
 
 locals {
+  roles     = concat([var.role], var.extra_roles)
   prefix    = "job-files/${var.job}/files/"
   variables = { for i, name in keys(var.secret_files) : name => "SECRET_FILE_${i}" }
   origins = merge(
@@ -30,9 +31,9 @@ resource "aws_s3_object" "file" {
 }
 
 resource "aws_iam_role_policy" "files" {
-  count = length(var.files) == 0 ? 0 : 1
+  count = length(var.files) == 0 ? 0 : length(local.roles)
   name  = "files"
-  role  = var.role
+  role  = local.roles[count.index]
   policy = jsonencode({
     Version = "2012-10-17"
     Statement = [{

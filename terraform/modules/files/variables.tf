@@ -13,6 +13,12 @@ variable "role" {
   type        = string
 }
 
+variable "extra_roles" {
+  description = "Names of the job's other roles, which may read the files too."
+  type        = list(string)
+  default     = []
+}
+
 variable "files" {
   description = "Paths of local files, by name."
   type        = map(string)

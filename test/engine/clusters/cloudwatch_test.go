@@ -26,19 +26,17 @@ func TestCoordinatorReportsToCloudWatch(t *testing.T) {
 		c.Coordinator()
 		c.Worker("one")
 		var report struct {
-			Job                  string
-			StalledSeconds       float64
-			LagSeconds           *float64
-			WantedWorkersPercent float64
+			Job            string
+			StalledSeconds float64
+			LagSeconds     *float64
 		}
 		for range 2 {
 			if err := json.Unmarshal(<-written, &report); err != nil {
 				t.Fatal(err)
 			}
 		}
-		if report.Job != "meters" || report.StalledSeconds > 2 || report.LagSeconds == nil || *report.LagSeconds > 2 ||
-			report.WantedWorkersPercent != 100 {
-			t.Errorf("a minute after the start: %+v, want a fresh commit, no lag, and the one worker", report)
+		if report.Job != "meters" || report.StalledSeconds > 2 || report.LagSeconds == nil || *report.LagSeconds > 2 {
+			t.Errorf("a minute after the start: %+v, want a fresh commit and no lag", report)
 		}
 	})
 }
