@@ -16,7 +16,8 @@ resource "aws_service_discovery_private_dns_namespace" "server" {
 }
 
 resource "aws_service_discovery_service" "server" {
-  name = "server"
+  name          = "server"
+  force_destroy = true # stopped tasks stay registered for a while, which would fail terraform destroy
   dns_config {
     namespace_id   = aws_service_discovery_private_dns_namespace.server.id
     routing_policy = "MULTIVALUE"

@@ -62,3 +62,11 @@ run "a_listed_job_admits_the_server" {
     error_message = "the server reaches other ports than that of the syncs"
   }
 }
+
+run "registered_tasks_do_not_stop_destroy" {
+  command = plan
+  assert {
+    condition     = aws_service_discovery_service.server.force_destroy
+    error_message = "Cloud Map would refuse to delete the service"
+  }
+}

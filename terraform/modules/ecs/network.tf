@@ -8,7 +8,8 @@ resource "aws_service_discovery_private_dns_namespace" "job" {
 }
 
 resource "aws_service_discovery_service" "leader" {
-  name = local.leader
+  name          = local.leader
+  force_destroy = true # stopped tasks stay registered for a while, which would fail terraform destroy
   dns_config {
     namespace_id   = aws_service_discovery_private_dns_namespace.job.id
     routing_policy = "MULTIVALUE"
@@ -21,8 +22,9 @@ resource "aws_service_discovery_service" "leader" {
 
 # In a cluster, workers serve the page. Each is connected to the leader, whereas a coordinator may be a standby.
 resource "aws_service_discovery_service" "page" {
-  count = local.is_cluster ? 1 : 0
-  name  = "page"
+  count         = local.is_cluster ? 1 : 0
+  name          = "page"
+  force_destroy = true # stopped tasks stay registered for a while, which would fail terraform destroy
   dns_config {
     namespace_id   = aws_service_discovery_private_dns_namespace.job.id
     routing_policy = "MULTIVALUE"
