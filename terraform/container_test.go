@@ -25,6 +25,15 @@ func TestContainerOnECS(t *testing.T) {
 	secrets["url"] = db.URL
 	w.write(folder+"/secrets.json", w.aws.encode(secrets))
 	all := w.deploy(folder)
+	registry := all["aws_secretsmanager_secret.registry"].text(t, "arn")
+	for address, attribute := range map[string]string{
+		`module.shop.aws_ecs_task_definition.role["job"]`:    "container_definitions",
+		"module.shop.module.start.aws_iam_role_policy.start": "policy",
+	} {
+		if !strings.Contains(all[address].text(t, attribute), registry) {
+			t.Errorf("%s lacks the credentials for the registry", address)
+		}
+	}
 	w.aws.s3("PUT", "state/jobs/other/CURRENT", "a job that the role cannot read")
 
 	program := programtest.Path(t, "cmd/sabot")

@@ -1,5 +1,5 @@
 variable "image" {
-  description = "Image with the flights example, as pushed to a registry after: make image JOB=./examples/flights"
+  description = "Image with the flights example, in ECR or a public registry. README.md says how to push it."
   type        = string
 }
 

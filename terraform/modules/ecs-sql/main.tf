@@ -47,6 +47,7 @@ module "start" {
   source               = "../ecs-start"
   name                 = local.name
   image                = var.image
+  registry_credentials = var.registry_credentials
   log_group            = aws_cloudwatch_log_group.server.arn
   secrets              = local.secrets
   kms_keys             = local.kms_keys
@@ -93,7 +94,8 @@ resource "aws_ecs_task_definition" "server" {
       retries     = 4
       startPeriod = 300
     }
-    dockerLabels = { "sabot.secrets" = tostring(var.secrets_version) }
+    dockerLabels          = { "sabot.secrets" = tostring(var.secrets_version) }
+    repositoryCredentials = var.registry_credentials == null ? null : { credentialsParameter = var.registry_credentials }
     logConfiguration = {
       logDriver = "awslogs"
       options = {

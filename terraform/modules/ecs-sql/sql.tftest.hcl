@@ -70,3 +70,14 @@ run "registered_tasks_do_not_stop_destroy" {
     error_message = "Cloud Map would refuse to delete the service"
   }
 }
+
+run "a_private_image_is_pulled_with_credentials" {
+  command = plan
+  variables {
+    registry_credentials = "arn:aws:secretsmanager:eu-central-1:123456789012:secret:registry-a1b2c3"
+  }
+  assert {
+    condition     = jsondecode(aws_ecs_task_definition.server.container_definitions)[0].repositoryCredentials.credentialsParameter == var.registry_credentials
+    error_message = "the task definition lacks the credentials"
+  }
+}

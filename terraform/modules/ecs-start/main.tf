@@ -13,6 +13,8 @@ locals {
   # The repository, if the image is in ECR.
   ecr = try(regex("^(?P<account>\\d+)\\.dkr\\.ecr\\.(?P<region>[a-z0-9-]+)\\.amazonaws\\.com[a-z.]*/(?P<name>[^:@]+)", var.image), null)
 
+  secrets = concat(values(var.secrets), compact([var.registry_credentials]))
+
   start_statements = concat(
     [
       {
@@ -24,12 +26,12 @@ locals {
         # The ARN of a secret may be followed by a key within it.
         Sid      = "Secrets"
         Action   = ["secretsmanager:GetSecretValue"]
-        Resource = distinct(flatten([for arn in var.secrets : regexall("^arn:[a-z-]+:secretsmanager:[^:]*:[^:]*:secret:[^:]+", arn)]))
+        Resource = distinct(flatten([for arn in local.secrets : regexall("^arn:[a-z-]+:secretsmanager:[^:]*:[^:]*:secret:[^:]+", arn)]))
       },
       {
         Sid      = "Parameters"
         Action   = ["ssm:GetParameter", "ssm:GetParameters"]
-        Resource = distinct(flatten([for arn in var.secrets : regexall("^arn:[a-z-]+:ssm:[^:]*:[^:]*:[^:]+", arn)]))
+        Resource = distinct(flatten([for arn in local.secrets : regexall("^arn:[a-z-]+:ssm:[^:]*:[^:]*:[^:]+", arn)]))
       },
       {
         Sid      = "Keys"

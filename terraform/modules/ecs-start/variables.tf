@@ -8,6 +8,12 @@ variable "image" {
   type        = string
 }
 
+variable "registry_credentials" {
+  description = "ARN of the secret with the credentials for a private image outside ECR."
+  type        = string
+  default     = null
+}
+
 variable "log_group" {
   description = "ARN of their log group."
   type        = string

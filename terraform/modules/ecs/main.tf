@@ -161,6 +161,7 @@ resource "aws_ecs_task_definition" "role" {
       # explain-rollout recognizes the tasks of a deployment by their revision.
       { "sabot.network" = sha1(jsonencode([sort(var.subnets), var.security_groups, var.public_ip])) },
     )
+    repositoryCredentials = var.registry_credentials == null ? null : { credentialsParameter = var.registry_credentials }
     logConfiguration = {
       logDriver = "awslogs"
       options = {

@@ -11,6 +11,7 @@ module "start" {
   source               = "../ecs-start"
   name                 = local.name
   image                = var.image
+  registry_credentials = var.registry_credentials
   log_group            = aws_cloudwatch_log_group.job.arn
   secrets              = local.secrets
   kms_keys             = local.kms_keys

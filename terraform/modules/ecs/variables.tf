@@ -12,6 +12,18 @@ variable "image" {
   type        = string
 }
 
+variable "registry_credentials" {
+  description = <<-EOT
+    ARN of a Secrets Manager secret of the form {"username": "...", "password": "..."}, for a private image outside ECR.
+  EOT
+  type        = string
+  default     = null
+  validation {
+    condition     = var.registry_credentials == null || can(regex("^arn:[a-z-]+:secretsmanager:[^:]+:[^:]+:secret:[^:]+$", var.registry_credentials))
+    error_message = "Pass the full ARN of a Secrets Manager secret, without a key. ECS cannot read registry credentials from SSM."
+  }
+}
+
 variable "architecture" {
   description = "CPU architecture of the image: arm64 or x86_64."
   type        = string

@@ -15,6 +15,8 @@ resource "aws_secretsmanager_secret_version" "shop" {
   secret_string = file("secrets.json")
 }
 
+resource "aws_secretsmanager_secret" "registry" {}
+
 resource "aws_s3_bucket" "state" {
   bucket = "state"
 }
@@ -24,15 +26,16 @@ locals {
 }
 
 module "shop" {
-  source          = "../../modules/ecs"
-  job             = "shop"
-  image           = "ghcr.io/me/sabot:1"
-  bucket          = aws_s3_bucket.state.bucket
-  secrets         = { PGURL = "${local.secret}:url::" }
-  vpc             = data.aws_subnet.default.vpc_id
-  subnets         = [data.aws_subnet.default.id]
-  security_groups = [aws_security_group.clients.id]
-  public_ip       = true
+  source               = "../../modules/ecs"
+  job                  = "shop"
+  image                = "ghcr.io/me/sabot:1"
+  registry_credentials = aws_secretsmanager_secret.registry.arn
+  bucket               = aws_s3_bucket.state.bucket
+  secrets              = { PGURL = "${local.secret}:url::" }
+  vpc                  = data.aws_subnet.default.vpc_id
+  subnets              = [data.aws_subnet.default.id]
+  security_groups      = [aws_security_group.clients.id]
+  public_ip            = true
   container = {
     clients = { cidrs = ["10.1.0.0/16"], security_groups = [aws_security_group.clients.id] }
     users   = { password_file = "${local.secret}:passwords::" }
