@@ -12,10 +12,23 @@ data "aws_vpc" "default" {
   default = true
 }
 
+# Fargate runs no tasks in some older zones, or none on Arm. Unlike its name, a zone's ID is the same in all accounts.
+data "aws_availability_zones" "fargate" {
+  exclude_zone_ids = ["use1-az3", "usw1-az2", "apne1-az3"]
+}
+
 data "aws_subnets" "default" {
   filter {
     name   = "vpc-id"
     values = [data.aws_vpc.default.id]
+  }
+  filter {
+    name   = "availability-zone-id"
+    values = data.aws_availability_zones.fargate.zone_ids
+  }
+  filter {
+    name   = "default-for-az" # others may be private
+    values = ["true"]
   }
 }
 
@@ -40,4 +53,7 @@ module "flights" {
   subnets    = data.aws_subnets.default.ids
   public_ip  = true
   page       = { cidrs = [data.aws_vpc.default.cidr_block] }
+
+  # A new account may run 6 vCPUs on demand and 6 on Spot, and a rollout runs each worker twice.
+  workers = { max = 3 }
 }

@@ -124,7 +124,10 @@ variable "vpc" {
 }
 
 variable "subnets" {
-  description = "IDs of the subnets for the servers. They must reach S3, the secrets and the image's registry."
+  description = <<-EOT
+    IDs of the subnets for the servers, in zones that have Fargate. They must reach S3, the secrets and the image's
+    registry.
+  EOT
   type        = list(string)
 }
 

@@ -93,7 +93,10 @@ variable "vpc" {
 }
 
 variable "subnets" {
-  description = "IDs of the subnets for the tasks. They must reach S3, the secrets and the image's registry."
+  description = <<-EOT
+    IDs of the subnets for the tasks, in zones that have Fargate. They must reach S3, the secrets and the image's
+    registry, and in a cluster also the API of ECS.
+  EOT
   type        = list(string)
 }
 
