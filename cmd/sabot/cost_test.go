@@ -31,7 +31,7 @@ func TestCost(t *testing.T) {
 	}{
 		{"--event-rate 1000 --on lambda", 0, []string{"lambda", "CloudWatch: alarms", "S3: requests for state"}},
 		{"--event-rate 1000000", 0, []string{"Lambda: 14 tasks", "S3: requests of tasks"}},
-		{"--event-rate 1000000 --max-workers 1", 0, []string{"too many for a function", "ecs", "Fargate Spot: 7 workers"}},
+		{"--event-rate 1000000 --max-workers 1", 0, []string{"too many for a function", "ecs", "Fargate Spot: 6 workers"}},
 		{"--event-rate 1000 --on ecs --json", 0, []string{`"on":"ecs"`}},
 		{"--event-rate 1 --notifications --kms --secrets 5", 0, []string{"SQS", "IPv4", "KMS", "$2.80"}},
 		{"--event-rate 10 --tables 50 --size 20GB", 0, []string{"commits of Iceberg", "storage of", "5 of 50 tables"}},

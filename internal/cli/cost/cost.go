@@ -205,11 +205,12 @@ func (j Job) tasks(n float64) []Item {
 // ECS returns the cost of terraform/modules/ecs.
 func (j Job) ECS() []Item {
 	hours, workers := month.Hours(), j.workers(minWorkers)
+	perWorker := hours * (workerCPU*fargateCPU + workerGiB*fargateMemory)
 	items := []Item{
 		{"Fargate: " + english.Plural(coordinators, "coordinator", ""),
 			coordinators * hours * (coordinatorCPU*fargateCPU + coordinatorGiB*fargateMemory)},
-		{"Fargate Spot: " + english.Plural(int(workers), "worker", ""),
-			workers * hours * (workerCPU*fargateCPU + workerGiB*fargateMemory) * spot},
+		{"Fargate: " + english.Plural(minWorkers, "worker", ""), minWorkers * perWorker},
+		{"Fargate Spot: " + english.Plural(int(workers-minWorkers), "worker", ""), (workers - minWorkers) * perWorker * spot},
 		discovery(coordinators),
 	}
 	j.Secrets += ecsTokens

@@ -19,9 +19,9 @@ func job(rate float64) Job {
 // The terms were computed by hand from the prices, in the order of the line items.
 func TestTotals(t *testing.T) {
 	for _, c := range []struct{ rate, lambda, ecs, kubernetes float64 }{
-		{0, 0.35 + 0.05 + 0.05 + 0.22 + 0.24 + 0.92, 14.42 + 8.94 + 0.7 + 0.23 + 1.31 + 2.84 + 0.8, 73 + 58.3 + 0.23 + 1.31},
+		{0, 0.35 + 0.05 + 0.05 + 0.22 + 0.24 + 0.92, 14.42 + 28.84 + 0.7 + 0.23 + 1.31 + 2.84 + 0.8, 73 + 58.3 + 0.23 + 1.31},
 		{1000, 0.96 + 0.05 + 1.18 + 0.22 + 0.22 + 0.24 + 0.92,
-			14.42 + 8.94 + 0.7 + 16.00 + 1.31 + 2.84 + 0.8, 73 + 58.3 + 18.63 + 1.31},
+			14.42 + 28.84 + 0.7 + 16.00 + 1.31 + 2.84 + 0.8, 73 + 58.3 + 18.63 + 1.31},
 	} {
 		lambda, err := job(c.rate).Lambda()
 		if err != nil {

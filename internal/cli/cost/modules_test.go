@@ -78,6 +78,7 @@ func TestModulesMatch(t *testing.T) {
 		{lambdaModule, variable("batch_window"), batchWindow.Seconds()},
 		{ecsModule, variable("architecture"), "arm64"},
 		{ecsModule, variable("spot"), true},
+		{ecsModule, `"FARGATE" base = (\S+)`, "var.workers.min"},
 		{ecsModule, variable("coordinators"), coordinators},
 		{ecsModule, `coordinator = { cpu = (\d+)`, coordinatorCPU * 1024},
 		{ecsModule, `coordinator = { cpu = \d+ memory = (\d+)`, coordinatorGiB * 1024},

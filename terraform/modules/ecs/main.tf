@@ -242,10 +242,19 @@ resource "aws_ecs_service" "worker" {
   task_definition = aws_ecs_task_definition.role["worker"].arn
   desired_count   = var.workers.min
 
-  force_new_deployment = true # required to switch to or from Spot
+  # ECS never falls back from Spot, so the minimum runs on demand. Otherwise the job would stop without Spot capacity.
+  force_new_deployment = true # required to change the strategy
   capacity_provider_strategy {
-    capacity_provider = var.spot ? "FARGATE_SPOT" : "FARGATE"
-    weight            = 1
+    capacity_provider = "FARGATE"
+    base              = var.workers.min
+    weight            = var.spot ? 0 : 1
+  }
+  dynamic "capacity_provider_strategy" {
+    for_each = var.spot ? ["FARGATE_SPOT"] : []
+    content {
+      capacity_provider = capacity_provider_strategy.value
+      weight            = 1
+    }
   }
   network_configuration {
     subnets          = var.subnets

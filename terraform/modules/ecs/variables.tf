@@ -163,7 +163,7 @@ variable "workers" {
 }
 
 variable "spot" {
-  description = "Whether workers use Fargate Spot, which costs less but may be interrupted. Other workers then take over."
+  description = "Whether workers beyond the minimum use Fargate Spot, which costs less but may be interrupted or unavailable."
   type        = bool
   default     = true
 }
