@@ -210,6 +210,8 @@ func checkOptions(t *testing.T, all map[string]resource) {
 		{".aws_lambda_function.", "vpc_config", all["aws_security_group.clients"].text(t, "id")},
 		{".aws_ecs_service.", "deployment_circuit_breaker", "enable:true rollback:true"},
 		{".aws_service_discovery_service.", "force_destroy", "true"},
+		{`.aws_ecs_task_definition.role["worker"]`, "ephemeral_storage", "size_in_gib:100"},
+		{`.aws_ecs_task_definition.role["worker"]`, "container_definitions", `"SABOT_CACHE_SIZE","value":"82GiB"`},
 		{".aws_ecs_service.leader", "load_balancer", all["aws_lb_target_group.hooks"].text(t, "arn")},
 		{`.source["hooks relay"]`, "referenced_security_group_id", all["module.ecs.aws_security_group.job"].text(t, "id")},
 		{`.source["hooks range 0"]`, "cidr_ipv4", "10.1.0.0/16"},

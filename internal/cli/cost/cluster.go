@@ -18,10 +18,9 @@ const (
 	// small enough to be inline, each worker writes a pack at the share smallPacks of them.
 	segmentBytes = 64 << 10
 	smallPacks   = 0.2
-	// The bytes of state that a worker keeps in memory, and in a quarter of the 20 GB of a Fargate
-	// task.
+	// The bytes of state that a worker keeps in memory, and on its default disk.
 	workerMemtables = 0.2 * workerGiB * (1 << 30)
-	workerCache     = 5e9
+	workerCache     = 10 << 30
 	// workerPool is the memory for the rows that a worker sends.
 	workerPool = workerMemtables / 8
 )
@@ -37,16 +36,16 @@ func (j Job) checkpoint(workers float64) time.Duration {
 
 // ClusterRequests returns the S3 costs of a cluster of the given size, without storage.
 func (j Job) ClusterRequests(workers float64) []Item {
-	return j.processRequests(workers, leaseReads*readRequest)
+	return j.processRequests(workers, workerCache, leaseReads*readRequest)
 }
 
 // processRequests returns the S3 costs of a long-running job, whose polls cost idleHour dollars an
 // hour. Each checkpoint writes the manifest and, unless it is small, one pack per worker. An idle job
 // takes no checkpoints.
-func (j Job) processRequests(workers, idleHour float64) []Item {
+func (j Job) processRequests(workers, cache, idleHour float64) []Item {
 	interval := j.checkpoint(workers)
 	checkpoints := min(perMonth(interval), j.events())
-	lookups, compactions := j.workerState(workers)
+	lookups, compactions := j.workerState(workers, cache)
 	packs := workers
 	if j.isInline(workers) {
 		packs *= smallPacks
@@ -67,18 +66,18 @@ func (j Job) isInline(workers float64) bool {
 	return workers*segmentBytes+changed <= float64(coord.DefaultInlineLimits().Checkpoint)
 }
 
-// workerState returns the work that state causes in one worker during a checkpoint. Its caches are
-// warm.
-func (j Job) workerState(workers float64) (lookups, compactions traffic) {
+// workerState returns the work that state causes in one worker during a checkpoint. Its disk cache,
+// whose size is in bytes, is warm.
+func (j Job) workerState(workers, cache float64) (lookups, compactions traffic) {
 	if j.Rate == 0 {
 		return traffic{}, traffic{}
 	}
 	state := j.State.share(workers)
 	events := max(1, j.Rate*j.checkpoint(workers).Seconds()) / workers
 	evicted := events * lookupsPerEvent * state.misses(workerMemtables)
-	lookups = state.fetch(evicted, state.misses(workerCache))
+	lookups = state.fetch(evicted, state.misses(cache))
 	lookups.cpu += evicted * lookupSeconds
-	compactions, shared := state.compact(events, workerCache)
+	compactions, shared := state.compact(events, cache)
 	if !j.isInline(workers) { // otherwise smallPacks counts them
 		compactions.writes += shared
 	}

@@ -47,12 +47,13 @@ func TestDocumentedHundredWorkers(t *testing.T) {
 	j.Files, j.PerCPU = 0, 80_000
 	j.State = State{Bytes: 1e12, RowBytes: 100}
 	j.Shuffles = []float64{45, 68, 79, 91, 196}
-	if n := j.workers(1); n < 0.8*workers || n > workers {
+	if n := j.workers(1); n < 0.7*workers || n > workers {
 		t.Errorf("the job needs %.0f workers", n)
 	}
 	perSecond := workers / j.checkpoint(workers).Seconds()
 	objects := perSecond * j.shuffleObjects(workers)
-	lookups, compactions := j.workerState(workers)
+	lookups, compactions := j.workerState(workers, workerCache)
+	uncached, _ := j.workerState(workers, 5e9)
 	// A notice goes to the coordinator and to each reader. Each reader of an object also confirms it.
 	messages := (2*objects + perSecond*idleStages) * workers
 	items := j.ClusterRequests(workers)
@@ -67,6 +68,8 @@ func TestDocumentedHundredWorkers(t *testing.T) {
 		fmt.Sprintf("| storage | | | $%s |", n(j.State.storage().Dollars)),
 		fmt.Sprintf("| workers on Fargate Spot | | | $%s |",
 			n(workers*month.Hours()*(workerCPU*fargateCPU+workerGiB*fargateMemory)*spot)),
+		fmt.Sprintf("%s GETs a second, for $%s", n(perSecond*uncached.reads),
+			n(perSecond*uncached.dollars()*month.Seconds())),
 		fmt.Sprintf("%s messages a second", n(messages)),
 	} {
 		if !strings.Contains(doc, row) {

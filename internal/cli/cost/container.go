@@ -15,6 +15,8 @@ const (
 	progressInterval = 10 * time.Second
 	// fargateMaxCPUs is the size of the largest task. Each smaller size is half of the next.
 	fargateMaxCPUs = 16
+	// containerCache is the job's share of the disk cache. The SQL server has the other half.
+	containerCache = workerCache / 2
 	// minGiBPerCPU is the least memory that Fargate allows.
 	minGiBPerCPU = 2
 )
@@ -23,7 +25,7 @@ const (
 // server and its page. It returns an error if no task is large enough.
 func (j Job) Container() ([]Item, error) {
 	j.Checkpoint = cmp.Or(j.Checkpoint, containerCheckpoint)
-	lookups, compactions := j.workerState(1)
+	lookups, compactions := j.workerState(1, containerCache)
 	needed := (j.Rate/j.PerCPU + (lookups.cpu+compactions.cpu)/j.checkpoint(1).Seconds()) / targetUtilization
 	cpus := math.Exp2(math.Ceil(math.Log2(max(containerCPU, needed))))
 	if cpus > fargateMaxCPUs {
@@ -38,7 +40,8 @@ func (j Job) Container() ([]Item, error) {
 		{fmt.Sprintf("Fargate: %g vCPU and %g GB, with the SQL server", cpus, memory),
 			month.Hours() * (cpus*fargateCPU + memory*fargateMemory)},
 		discovery(1),
-	}, j.Network.ofTasks(1), j.processRequests(1, containerReads*readRequest+containerWrites*writeRequest),
+	}, j.Network.ofTasks(1),
+		j.processRequests(1, containerCache, containerReads*readRequest+containerWrites*writeRequest),
 		[]Item{j.Servers.requests()},
 		cloudWatch(healthMetrics+j.slotMetrics(), healthMetrics+problemMetrics, reports)), nil
 }

@@ -240,7 +240,7 @@ func (j Job) pages() float64 { return math.Ceil(j.Files / keysPerListing) }
 func (j Job) workers(minimum float64) float64 {
 	n := max(minimum, math.Ceil(j.Rate/j.PerCPU/workerCPU/targetUtilization))
 	for ; n < maxWorkers; n++ {
-		lookups, compactions := j.workerState(n)
+		lookups, compactions := j.workerState(n, workerCache)
 		if j.Rate/j.PerCPU/n+(lookups.cpu+compactions.cpu)/j.checkpoint(n).Seconds() <= workerCPU*targetUtilization {
 			break
 		}

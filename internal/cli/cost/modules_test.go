@@ -89,6 +89,8 @@ func TestModulesMatch(t *testing.T) {
 		{ecsModule, `SABOT_CHECKPOINT = "(\w+)`, containerCheckpoint},
 		{"internal/node/admission.go", `leaseDelay = (\d+) \* time.Second`, leaseDelay.Seconds()},
 		{ecsModule, `variable "workers" .*? memory = optional\(number, (\d+)`, workerGiB * 1024},
+		{ecsModule, ` disk = optional\(number, (\d+)`, (workerCache>>30 + 8) / 0.9},
+		{chartValues, ` workers: #.*? cache: (\w+)`, fmt.Sprint(workerCache>>30, "Gi")},
 		{chartValues, ` coordinators: .*? replicas: (\d+)`, coordinators},
 		{chartValues, ` coordinators: .*?cpu: (\d+)m`, coordinatorPodCPU * 1000},
 		{chartValues, ` workers: #.*? replicas: (\d+)`, workerPods},

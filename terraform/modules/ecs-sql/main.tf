@@ -16,7 +16,11 @@ locals {
   # ECS passes secrets only as variables, so the flags for files name these.
   secrets = merge(var.secrets, { SQL_PASSWORDS = var.password_file, SQL_TLS_CERT = var.tls.cert, SQL_TLS_KEY = var.tls.key })
   environment = merge(
-    { AWS_REGION = data.aws_region.current.region, SABOT_CACHE_DIR = "/tmp/sabot" },
+    {
+      AWS_REGION       = data.aws_region.current.region
+      SABOT_CACHE_DIR  = "/tmp/sabot"
+      SABOT_CACHE_SIZE = "${floor(var.servers.disk * 0.9) - 8}GiB" # the rest is for the image and temporary files
+    },
     { for flag, value in var.parameters : "SABOT_${upper(replace(flag, "-", "_"))}" => value },
     var.script == null ? {} : { SQL_SCRIPT = var.script },
     {
@@ -76,6 +80,12 @@ resource "aws_ecs_task_definition" "server" {
   runtime_platform {
     cpu_architecture        = upper(var.architecture)
     operating_system_family = "LINUX"
+  }
+  dynamic "ephemeral_storage" {
+    for_each = var.servers.disk > 20 ? [var.servers.disk] : [] # ECS refuses the default size
+    content {
+      size_in_gib = ephemeral_storage.value
+    }
   }
   container_definitions = jsonencode([{
     name      = "server"

@@ -81,3 +81,14 @@ run "a_private_image_is_pulled_with_credentials" {
     error_message = "the task definition lacks the credentials"
   }
 }
+
+run "the_cache_grows_with_the_disk" {
+  command = plan
+  variables {
+    servers = { disk = 200 }
+  }
+  assert {
+    condition     = aws_ecs_task_definition.server.ephemeral_storage[0].size_in_gib == 200 && local.environment.SABOT_CACHE_SIZE == "172GiB"
+    error_message = "the disk or the cache has another size"
+  }
+}

@@ -109,13 +109,18 @@ variable "parameters" {
 }
 
 variable "servers" {
-  description = "Number of servers, and the size of each in CPU units (1024 per vCPU) and MB."
+  description = "Number of servers, and the size of each in CPU units (1024 per vCPU), MB of memory and GiB of disk."
   type = object({
     count  = optional(number, 1)
     cpu    = optional(number, 1024)
     memory = optional(number, 2048)
+    disk   = optional(number, 20)
   })
   default = {}
+  validation {
+    condition     = contains(range(20, 201), var.servers.disk)
+    error_message = "A disk on Fargate has 20 to 200 GiB."
+  }
 }
 
 variable "vpc" {

@@ -4,6 +4,7 @@ locals {
   container_role = {
     cpu    = try(var.container.cpu, null)
     memory = try(var.container.memory, null)
+    disk   = try(var.container.disk, null)
     # The previous task may still be taking its last checkpoint, so this one waits for the lease.
     command = ["run", "--wait", "--sql=0.0.0.0:5432"]
   }

@@ -15,6 +15,8 @@ locals {
   state    = "s3://${join("/", compact([var.bucket, trim(var.prefix, "/")]))}"
   kms_keys = compact(concat([var.kms_key], var.extra_kms_keys))
 
+  free_disk = 20 # GiB
+
   # The service leader holds the job's lease. Workers and clients find it at host.
   is_cluster = var.container == null
   leader     = local.is_cluster ? "coordinator" : "job"
@@ -26,6 +28,7 @@ locals {
     coordinator = {
       cpu    = 256
       memory = 512
+      disk   = local.free_disk
       command = concat(
         ["coordinator", "--listen=0.0.0.0:7070", "--min-workers=${var.workers.min}", "--max-workers=${var.workers.max}"],
         ["--ecs-service=${local.worker_service}"],
@@ -35,6 +38,7 @@ locals {
     worker = {
       cpu    = var.workers.cpu
       memory = var.workers.memory
+      disk   = var.workers.disk
       # A new worker waits, not yet healthy, until a coordinator has accepted its version of the job. Both services
       # therefore roll forward or back together.
       command = ["worker", "--coordinator=${local.host}:7070", "--upgrade-timeout=5m"]
@@ -113,6 +117,12 @@ resource "aws_ecs_task_definition" "role" {
     cpu_architecture        = upper(var.architecture)
     operating_system_family = "LINUX"
   }
+  dynamic "ephemeral_storage" {
+    for_each = each.value.disk > local.free_disk ? [each.value.disk] : [] # ECS refuses the default size
+    content {
+      size_in_gib = ephemeral_storage.value
+    }
+  }
   container_definitions = jsonencode([{
     name      = each.key
     image     = var.image
@@ -124,6 +134,7 @@ resource "aws_ecs_task_definition" "role" {
         {
           AWS_REGION       = data.aws_region.current.region
           SABOT_CACHE_DIR  = "/tmp/sabot"
+          SABOT_CACHE_SIZE = "${floor(each.value.disk * 0.9) - 8}GiB" # the rest is for the image and temporary files
           SABOT_LOG_FORMAT = "json"
           SABOT_MEMORY     = "${each.value.memory}MiB"
         },

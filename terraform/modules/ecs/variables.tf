@@ -117,6 +117,7 @@ variable "container" {
     If set, even to {}, one container runs the job, the SQL server and the page. coordinators, workers and spot then have
     no effect.
       cpu, memory  its size in CPU units (1024 per vCPU) and MB
+      disk         GiB of disk, as in workers. The job and the SQL server each get half of the cache
       clients      IPv4 ranges and security groups that may connect to port 5432, and ARNs of TCP target groups
       users        ARN of the secret with a password file. By default, one generated password gives full access
       tls          ARNs of the secrets with a certificate chain and its key. By default, the certificate is self-signed
@@ -124,6 +125,7 @@ variable "container" {
   type = object({
     cpu    = optional(number, 256)
     memory = optional(number, 1024)
+    disk   = optional(number, 20)
     clients = optional(object({
       cidrs           = optional(list(string), [])
       security_groups = optional(list(string), [])
@@ -133,6 +135,10 @@ variable "container" {
     tls   = optional(object({ cert = string, key = string }))
   })
   default = null
+  validation {
+    condition     = contains(range(20, 201), try(var.container.disk, 20))
+    error_message = "A disk on Fargate has 20 to 200 GiB."
+  }
   validation {
     condition     = var.container == null || var.job_file != null
     error_message = "One container needs job_file, because only the sabot program has the SQL server."
@@ -152,14 +158,24 @@ variable "coordinators" {
 }
 
 variable "workers" {
-  description = "Minimum and maximum number of workers, and the size of each in CPU units (1024 per vCPU) and MB."
+  description = <<-EOT
+    The workers of a cluster.
+      min, max     limits of their number. A new account's quota is 6 vCPUs on demand, and 6 on Spot
+      cpu, memory  the size of each in CPU units (1024 per vCPU) and MB
+      disk         GiB of disk, most of which caches state: 10 of 20, or 172 of 200. The first 20 are free
+  EOT
   type = object({
     min    = optional(number, 1)
     max    = optional(number, 16)
     cpu    = optional(number, 1024)
     memory = optional(number, 2048)
+    disk   = optional(number, 20)
   })
   default = {}
+  validation {
+    condition     = contains(range(20, 201), var.workers.disk)
+    error_message = "A disk on Fargate has 20 to 200 GiB."
+  }
 }
 
 variable "spot" {

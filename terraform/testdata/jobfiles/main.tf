@@ -99,6 +99,7 @@ module "ecs" {
   job_file_parameters  = { input = "s3://${aws_s3_bucket.ecs.bucket}/*.jsonl", output = "s3://${aws_s3_bucket.ecs.bucket}/out", note = "a;b=c" }
   vpc                  = data.aws_subnet.default.vpc_id
   subnets              = [data.aws_subnet.default.id]
+  workers              = { disk = 100 }
   page                 = { security_groups = [aws_security_group.clients.id], target_groups = [aws_lb_target_group.page.arn] }
   http_sources = {
     hooks = { port = 8081, cidrs = ["10.1.0.0/16"], security_groups = [aws_security_group.clients.id], target_groups = [aws_lb_target_group.hooks.arn] }
