@@ -62,8 +62,10 @@ func TestContainerOnECS(t *testing.T) {
 	next.awaitAnswer(url, "table shop.n", "2\n")
 	next.stop()
 
-	// A task that cannot log in exits with the cause, which fails its deployment.
-	wrong := start(t, append(next.cmd.Env, "PGURL="+strings.Replace(db.URL, "postgres@", "nobody@", 1)),
+	// A task that cannot start an edited job exits with the cause, which fails its deployment. With an
+	// unchanged job, it would keep serving.
+	wrong := start(t, append(next.cmd.Env, "PGURL="+strings.Replace(db.URL, "postgres@", "nobody@", 1),
+		"JOB_SQL=CREATE MIRROR renamed FROM (connector = 'postgres', url = '${PGURL}', create = true)"),
 		program, next.cmd.Args[1:]...)
 	tier.Wait(t, "the cause", func() bool { return strings.Contains(wrong.log(), `"event":"error"`) }, wrong.log)
 	<-wrong.exited
