@@ -22,7 +22,7 @@ func TestNewProjects(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
 	w := newWorkspace(t).withFunctions(programtest.Path(t, "cmd/sabot"))
-	origin := scaffold.Origin{Checkout: ".."}
+	var origin scaffold.Origin // The configurations must work without a clone.
 	for _, language := range []scaffold.Language{scaffold.SQL, scaffold.Go} {
 		if _, err := scaffold.Write(filepath.Join(w.dir, string(language)), language, origin); err != nil {
 			t.Fatal(err)
@@ -134,7 +134,7 @@ func initShop(t *testing.T, flags ...string) shop {
 	s.db.Exec("create user job superuser password 'sesame'", "select pg_reload_conf()",
 		"create table orders (id int primary key, amount int)", "insert into orders values (1, 10)")
 	s.db.URL = strings.Replace(s.db.URL, "postgres@", "job:sesame@", 1)
-	s.command(append([]string{"init", filepath.Join(s.dir, "shop"), "--from", s.db.URL, "--checkout", ".."}, flags...)...)
+	s.command(append([]string{"init", filepath.Join(s.dir, "shop"), "--from", s.db.URL}, flags...)...)
 	s.must(shopFolder, "fmt", "-check", "-diff")
 	s.must(shopFolder, "get")
 

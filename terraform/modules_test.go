@@ -49,7 +49,9 @@ func folders(t *testing.T, parent string) (out []string) {
 		t.Fatal(err)
 	}
 	for _, e := range entries {
-		out = append(out, filepath.Join(parent, e.Name()))
+		if e.IsDir() {
+			out = append(out, filepath.Join(parent, e.Name()))
+		}
 	}
 	return out
 }

@@ -24,7 +24,7 @@ type initCmd struct {
 	Lambda   bool   `help:"With --from, write a Terraform configuration for AWS Lambda instead of one container on ECS." env:"-"`
 	Language string `help:"Language of the job: sql or go (default ${default})." enum:"sql,go" default:"sql" placeholder:"NAME"`
 	Python   bool   `help:"Write a job in SQL that calls functions in a Python module, with tests for pytest." env:"-"`
-	Checkout string `help:"Clone of Sabot's repository, for the Go module and the Terraform modules (default: the one that contains this program or the project, or is next to the project)." placeholder:"DIR"`
+	Checkout string `help:"Clone of Sabot's repository, from which the project builds its program (default: the one that contains this program or the project, or is next to the project)." placeholder:"DIR"`
 	Dbt      bool   `help:"Add the macros for Sabot to the dbt project in the folder, instead of writing a job." env:"-"`
 }
 
@@ -39,17 +39,20 @@ func (c initCmd) Run(ctx context.Context, w io.Writer) error {
 	if c.Dbt {
 		return c.addDbtMacros(w)
 	}
-	if c.Checkout == "" {
-		c.Checkout = scaffold.FindCheckout(c.Dir)
-	}
-	files, database, err := c.write(ctx)
+	origin := c.origin()
+	files, database, err := c.write(ctx, origin)
 	if err != nil {
 		return err
 	}
 	c.printCreated(w, files)
-	if c.Checkout == "" {
-		fmt.Fprintln(w, "\nFound no clone of Sabot, so the project refers to the published repository. "+
-			"To use a clone, pass --checkout.")
+	if origin.LacksCheckout() {
+		purpose := "deploy"
+		if c.Language == string(scaffold.Go) {
+			purpose = "compile"
+		}
+		fmt.Fprintf(w, "\nFound no clone of Sabot. This program is not a release, so you need the clone that it was "+
+			"built from to %s the job.\nPut that clone at %s, or write the project again with --checkout.\n",
+			purpose, filepath.Join(c.Dir, scaffold.DefaultCheckout))
 	}
 	if database != nil {
 		printSurvey(secret.Writer(w), database, c.Lake)
@@ -69,6 +72,17 @@ func (c initCmd) Run(ctx context.Context, w io.Writer) error {
 	}
 	_, err = fmt.Fprintln(w, "\nREADME.md says how to read the results, test the job and deploy it.")
 	return err
+}
+
+func (c initCmd) origin() scaffold.Origin {
+	origin := scaffold.Origin{Checkout: c.Checkout}
+	if origin.Checkout == "" {
+		origin.Checkout = scaffold.FindCheckout(c.Dir)
+	}
+	if info, ok := debug.ReadBuildInfo(); ok {
+		origin.Version = info.Main.Version
+	}
+	return origin
 }
 
 func (c initCmd) printCreated(w io.Writer, files []string) {
@@ -119,16 +133,12 @@ func (c initCmd) printFirstView(w io.Writer, database *survey.Survey) error {
 }
 
 // write returns the names of the new files, and the survey of the database if there is one.
-func (c initCmd) write(ctx context.Context) (files []string, database *survey.Survey, err error) {
+func (c initCmd) write(ctx context.Context, origin scaffold.Origin) ([]string, *survey.Survey, error) {
 	if c.From == "" && c.Lake {
 		return nil, nil, usageError("--lake needs --from")
 	}
-	origin := scaffold.Origin{Checkout: c.Checkout}
-	if info, ok := debug.ReadBuildInfo(); ok {
-		origin.Version = info.Main.Version
-	}
 	if c.From == "" {
-		files, err = scaffold.Write(c.Dir, scaffold.Language(c.Language), origin)
+		files, err := scaffold.Write(c.Dir, scaffold.Language(c.Language), origin)
 		return files, nil, err
 	}
 	if c.Language != string(scaffold.SQL) {
@@ -138,7 +148,8 @@ func (c initCmd) write(ctx context.Context) (files []string, database *survey.Su
 	if err != nil {
 		return nil, nil, err
 	}
-	if database, err = surveyDatabase(ctx, c.From, job, mirror); err != nil {
+	database, err := surveyDatabase(ctx, c.From, job, mirror)
+	if err != nil {
 		return nil, nil, err
 	}
 	if !c.Lake {
@@ -146,7 +157,8 @@ func (c initCmd) write(ctx context.Context) (files []string, database *survey.Su
 			return nil, nil, err
 		}
 	}
-	files, err = scaffold.WriteMirror(c.Dir, origin, database, scaffold.MirrorOptions{HasLake: c.Lake, OnLambda: c.Lambda})
+	options := scaffold.MirrorOptions{HasLake: c.Lake, OnLambda: c.Lambda}
+	files, err := scaffold.WriteMirror(c.Dir, origin, database, options)
 	return files, database, err
 }
 

@@ -22,7 +22,7 @@ var layers = []struct {
 	name     string
 	packages []string
 }{
-	{"base", []string{"internal/base", "docs", "connectors/silence"}},
+	{"base", []string{"internal/base", "docs", "connectors/silence", "terraform/modules"}},
 	{"data", []string{"arrow", "internal/rows", "internal/plan", "internal/expr", "internal/parser", "connectors",
 		"connectors/rowhash"}},
 	{"storage", []string{"checkpoint", "objstate", "objstore", "timers", "formats", "internal/storage", "internal/codec"}},

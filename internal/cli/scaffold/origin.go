@@ -1,25 +1,27 @@
 package scaffold
 
-import (
-	"regexp"
-	"strings"
-)
+import "regexp"
 
-// Origin says where a project gets Sabot's code, Terraform modules and packages.
+// DefaultCheckout is where a project expects a clone, relative to its folder, if it needs one and
+// none was found.
+const DefaultCheckout = "../sabot"
+
+// Origin says where a project gets Sabot's Go module, image and package for Lambda. Only a release
+// has published them, so the project of any other build needs a clone.
 type Origin struct {
-	Checkout string // a clone, which takes precedence; empty for the published repository
+	Checkout string // a clone, which takes precedence over a release; may be empty
 	Version  string // of this program, as Go records it
 }
 
-// pin returns the Git reference of the program's version. If that version is a release, which comes
-// with packages and an image, pin also returns its number.
-func (o Origin) pin() (ref, release string) {
-	version := strings.TrimSuffix(o.Version, "+dirty")
-	if pseudo := regexp.MustCompile(`\d{14}-([0-9a-f]{12})$`).FindStringSubmatch(version); pseudo != nil {
-		return pseudo[1], ""
+// LacksCheckout reports whether the project needs a clone, and none is known.
+func (o Origin) LacksCheckout() bool { return o.Checkout == "" && o.release() == "" }
+
+// release returns the number of the program's release, such as 1.2.3-rc.1, or "" for any other build.
+// Go gives those a pseudo-version, the suffix +dirty, or no version at all.
+func (o Origin) release() string {
+	tag := regexp.MustCompile(`^v(\d[\w.-]*)$`).FindStringSubmatch(o.Version)
+	if tag == nil || regexp.MustCompile(`\d{14}-[0-9a-f]{12}$`).MatchString(o.Version) {
+		return ""
 	}
-	if number, isTag := strings.CutPrefix(version, "v"); isTag {
-		return version, number
-	}
-	return "main", "" // The build has recorded no version.
+	return tag[1]
 }

@@ -6,7 +6,7 @@
 // or of the folder mirror and either lake or views. The folder materialized has the database's own
 // views. The folder aws is part of every Terraform configuration, and deploy.tmpl has the sections
 // that the READMEs share. Every file there is a text/template whose name ends in .tmpl, which hides
-// it from the Go and Terraform tools.
+// it from the Go and Terraform tools. A configuration comes with a copy of the modules that it uses.
 package scaffold
 
 import (
@@ -26,7 +26,11 @@ import (
 
 	"github.com/sabot-stream/sabot/internal/cli/survey"
 	"github.com/sabot-stream/sabot/internal/expr/strfunc"
+	"github.com/sabot-stream/sabot/terraform/modules"
 )
+
+// modulesFolder is where a project keeps its copy of the Terraform modules.
+const modulesFolder = "terraform/modules"
 
 //go:embed all:templates
 var templates embed.FS
@@ -44,19 +48,18 @@ const (
 type project struct {
 	Name     string
 	Language Language
-	Checkout string    // relative to the project, with slashes; empty if there is none
-	Ref      string    // the Git reference to use if there is no checkout
-	Release  string    // the number of the release that Ref names, if any
+	Checkout string    // relative to the project, with slashes; empty if it uses a release
+	Release  string    // the number of that release, or empty
 	OnLambda bool      // otherwise the job is deployed as one container
 	Database *mirrored // nil unless the job is a mirror
 }
 
-// Module returns the source of a Terraform module, as seen from the folder terraform.
-func (p project) Module(name string) string {
-	if p.Checkout == "" {
-		return module + "//terraform/modules/" + name + "?ref=" + p.Ref
+// Platform returns the name of the Terraform module that deploys the job.
+func (p project) Platform() string {
+	if p.OnLambda {
+		return "lambda"
 	}
-	return filepath.ToSlash(filepath.Join("..", p.Checkout, "terraform", "modules", name))
+	return "ecs"
 }
 
 // mirrored is the data of the templates for a project with a mirror.
@@ -70,8 +73,8 @@ type mirrored struct {
 	Size    string   // of the tables, for sabot cost
 }
 
-// Write creates a project in dir, and returns the names of its files. If one of them exists, it
-// writes none.
+// Write creates a project in dir, and returns the names of its files, with one name for the folder of
+// the Terraform modules. If one of them exists, it writes none.
 func Write(dir string, language Language, origin Origin) ([]string, error) {
 	p, err := newProject(dir, language, origin)
 	if err != nil {
@@ -96,7 +99,18 @@ func (p project) write(dir string, folders ...string) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	names := slices.Sorted(maps.Keys(files))
+	names := slices.Collect(maps.Keys(files))
+	if slices.Contains(folders, "aws") {
+		copied, err := modules.Files("bucket", p.Platform())
+		if err != nil {
+			return nil, err
+		}
+		for name, content := range copied {
+			files[modulesFolder+"/"+name] = content
+		}
+		names = append(names, modulesFolder)
+	}
+	slices.Sort(names)
 	existing := slices.DeleteFunc(slices.Clone(names), func(name string) bool {
 		_, err := os.Lstat(filepath.Join(dir, name))
 		return err != nil
@@ -105,8 +119,8 @@ func (p project) write(dir string, folders ...string) ([]string, error) {
 		return nil, fmt.Errorf("%s already has %s, so nothing was written: name a new folder, as in sabot init orders",
 			dir, strings.Join(existing, ", "))
 	}
-	for _, name := range names {
-		if err := create(filepath.Join(dir, name), files[name]); err != nil {
+	for name, content := range files {
+		if err := create(filepath.Join(dir, name), content); err != nil {
 			return nil, err
 		}
 	}
@@ -117,9 +131,15 @@ func newProject(dir string, language Language, origin Origin) (project, error) {
 	dir, err := resolve(dir)
 	p := project{Name: jobName(filepath.Base(dir)), Language: language}
 	checkout := origin.Checkout
-	if err != nil || checkout == "" {
-		p.Ref, p.Release = origin.pin()
+	switch {
+	case err != nil:
 		return p, err
+	case origin.LacksCheckout():
+		p.Checkout = DefaultCheckout
+		return p, nil
+	case checkout == "":
+		p.Release = origin.release()
+		return p, nil
 	}
 	if !isCheckout(checkout) {
 		return p, fmt.Errorf("%s is not a clone of %s: pass the folder with its go.mod to --checkout", checkout, module)
@@ -127,7 +147,7 @@ func newProject(dir string, language Language, origin Origin) (project, error) {
 	if checkout, err = resolve(checkout); err != nil {
 		return p, err
 	}
-	// Terraform copies a module with an absolute path, which would part it from the modules it uses.
+	// A relative path stays valid on the machines of colleagues. Go requires it to begin with a dot.
 	relative, err := filepath.Rel(dir, checkout)
 	if p.Checkout = filepath.ToSlash(relative); !strings.HasPrefix(p.Checkout+"/", "../") {
 		p.Checkout = "./" + p.Checkout

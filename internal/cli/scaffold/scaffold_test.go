@@ -4,6 +4,7 @@ import (
 	"go/format"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -39,20 +40,19 @@ func TestProjectsReferToTheCheckout(t *testing.T) {
 	if err := create(filepath.Join(checkout, "go.mod"), []byte("module "+module+"\n")); err != nil {
 		t.Fatal(err)
 	}
-	for _, c := range []struct{ dir, checkout, replace, modules string }{
-		{"beside", checkout, `=> "../sabot"`, `"../../sabot/terraform/modules/lambda"`},
-		{"sabot/inside", checkout, `=> ".."`, `"../../terraform/modules/lambda"`},
-		{".", checkout, `=> "./sabot"`, `"../sabot/terraform/modules/lambda"`},
-		{"alone", "", module + " v1.2.3", `"` + module + `//terraform/modules/lambda?ref=v1.2.3"`},
+	for _, c := range []struct{ dir, checkout, version, want string }{
+		{"beside", checkout, "v1.2.3", `=> "../sabot"`},
+		{"sabot/inside", checkout, "v1.2.3", `=> ".."`},
+		{".", checkout, "v1.2.3", `=> "./sabot"`},
+		{"release", "", "v1.2.3", module + " v1.2.3"},
+		{"development", "", "(devel)", `=> "../sabot"`},
 	} {
 		dir := filepath.Join(top, c.dir)
-		if _, err := Write(dir, Go, Origin{c.checkout, "v1.2.3"}); err != nil {
+		if _, err := Write(dir, Go, Origin{c.checkout, c.version}); err != nil {
 			t.Fatal(err)
 		}
-		for file, want := range map[string]string{"go.mod": c.replace, "terraform/main.tf": c.modules} {
-			if got := read(t, dir, file); !strings.Contains(got, want) {
-				t.Errorf("%s/%s lacks %s:\n%s", c.dir, file, want, got)
-			}
+		if got := read(t, dir, "go.mod"); !strings.Contains(got, c.want) {
+			t.Errorf("%s/go.mod lacks %s:\n%s", c.dir, c.want, got)
 		}
 		for _, file := range []string{"main.go", "main_test.go"} {
 			if got, err := format.Source([]byte(read(t, dir, file))); err != nil || string(got) != read(t, dir, file) {
@@ -66,18 +66,19 @@ func TestProjectsReferToTheCheckout(t *testing.T) {
 	}
 }
 
-func TestProjectsPinTheirVersion(t *testing.T) {
-	const commit = "0123456789ab"
+// Only a release has published anything, so no other project may name an address of Sabot.
+func TestProjectsUseAReleaseOrAClone(t *testing.T) {
 	for _, c := range []struct {
-		version         string
-		onLambda        bool
-		module, program string
-		needsGo         bool
+		version   string
+		onLambda  bool
+		program   string
+		isRelease bool
 	}{
-		{"v1.2.3", false, "ecs?ref=v1.2.3", `"ghcr.io/sabot-stream/sabot:1.2.3"`, false},
-		{"v1.2.3-rc.1", true, "lambda?ref=v1.2.3-rc.1", "download/v1.2.3-rc.1/sabot-1.2.3-rc.1-lambda-arm64.zip", false},
-		{"v1.2.4-0.20260102150405-" + commit + "+dirty", true, "lambda?ref=" + commit, "checkout " + commit, true},
-		{"(devel)", false, "ecs?ref=main", "make -C sabot image", true},
+		{"v1.2.3", false, `"ghcr.io/sabot-stream/sabot:1.2.3"`, true},
+		{"v1.2.3-rc.1", true, "download/v1.2.3-rc.1/sabot-1.2.3-rc.1-lambda-arm64.zip", true},
+		{"v1.2.3+dirty", false, "make -C ../sabot image", false},
+		{"v1.2.4-0.20260102150405-0123456789ab", true, "go run -C ../sabot ./lambda/package", false},
+		{"(devel)", false, "make -C ../sabot image", false},
 	} {
 		dir := t.TempDir()
 		_, err := WriteMirror(dir, Origin{Version: c.version}, &survey.Survey{}, MirrorOptions{OnLambda: c.onLambda})
@@ -85,11 +86,38 @@ func TestProjectsPinTheirVersion(t *testing.T) {
 			t.Fatal(err)
 		}
 		text := read(t, dir, "terraform/main.tf") + read(t, dir, "README.md")
-		if !strings.Contains(text, c.module) || !strings.Contains(text, c.program) {
-			t.Errorf("the project of %s lacks %s or %s:\n%s", c.version, c.module, c.program, text)
+		if !strings.Contains(text, c.program) {
+			t.Errorf("the project of %s lacks %s:\n%s", c.version, c.program, text)
 		}
-		if strings.Contains(text, "git clone") != c.needsGo || strings.Contains(text, " Go") != c.needsGo {
-			t.Errorf("the project of %s should need Go and a clone: %v\n%s", c.version, c.needsGo, text)
+		if strings.Contains(text, "sabot-stream") != c.isRelease || strings.Contains(text, "clone") == c.isRelease {
+			t.Errorf("the project of %s should use a release: %v\n%s", c.version, c.isRelease, text)
+		}
+	}
+}
+
+// A project contains every module and script that its configuration refers to, and no others.
+func TestProjectsContainTheirModules(t *testing.T) {
+	reference := regexp.MustCompile(`(?m)^\s*(?:source\s*= "|command\s*= "\$\{path.module\}/)([^"]+)"`)
+	for _, onLambda := range []bool{true, false} {
+		dir := t.TempDir()
+		if _, err := WriteMirror(dir, Origin{}, &survey.Survey{}, MirrorOptions{OnLambda: onLambda}); err != nil {
+			t.Fatal(err)
+		}
+		copied, _ := filepath.Glob(filepath.Join(dir, modulesFolder, "*", "*")) // The pattern is valid.
+		used := map[string]bool{}
+		for _, file := range append(copied, filepath.Join(dir, "terraform", "main.tf")) {
+			for _, match := range reference.FindAllStringSubmatch(read(t, file), -1) {
+				target := filepath.Join(filepath.Dir(file), match[1])
+				if _, err := os.Stat(target); err != nil {
+					t.Errorf("%s refers to %s: %v", file, match[1], err)
+				}
+				used[target] = true
+			}
+		}
+		for _, file := range copied {
+			if !used[filepath.Dir(file)] || strings.Contains(filepath.Base(file), "test") {
+				t.Errorf("the project does not need %s", file)
+			}
 		}
 	}
 }
