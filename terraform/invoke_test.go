@@ -14,6 +14,11 @@ import (
 // withFunctions returns a workspace in which invocations reach program. moto would need Docker for
 // that. Each invocation is a cold start with the function's current settings and its enforced role.
 func (w workspace) withFunctions(program string) workspace {
+	return w.withPrograms(func(string) string { return program })
+}
+
+// withPrograms is like withFunctions for functions that run different programs.
+func (w workspace) withPrograms(programOf func(function string) string) workspace {
 	moto, err := url.Parse(w.aws.url)
 	if err != nil {
 		w.t.Fatal(err)
@@ -30,7 +35,7 @@ func (w workspace) withFunctions(program string) workspace {
 			name = arn[6]
 		}
 		w.aws.enforce()
-		f := w.aws.startFunction(name, program)
+		f := w.aws.startFunction(name, programOf(name))
 		defer f.stop()
 		_, reply := f.runtime.try(credentials{}, "", "POST", "/2015-03-31/functions/function/invocations", string(event), nil)
 		if bytes.Contains(reply, []byte(`"errorType"`)) { // The emulator omits this header.

@@ -7,6 +7,7 @@ from moto.ecs.models import Service
 from moto.ecs.responses import EC2ContainerServiceResponse
 from moto.glue.responses import GlueResponse
 from moto.secretsmanager.responses import SecretsManagerResponse
+from moto.servicediscovery.models import ServiceDiscoveryBackend
 from moto.ssm.responses import SimpleSystemManagerResponse
 
 # moto would run the function in Docker. Leave the messages in the queue, for the test to deliver.
@@ -46,6 +47,20 @@ def hide_tasks(self):
 
 Service.__init__ = create_steady_service
 EC2ContainerServiceResponse.list_tasks = hide_tasks
+
+create_namespace = ServiceDiscoveryBackend.create_private_dns_namespace
+
+
+def create_another_namespace(self, *args, **kwargs):
+    """moto allows one namespace in a VPC. AWS allows any number, if their names differ."""
+    others, self.namespaces = self.namespaces, {}
+    try:
+        return create_namespace(self, *args, **kwargs)
+    finally:
+        self.namespaces.update(others)
+
+
+ServiceDiscoveryBackend.create_private_dns_namespace = create_another_namespace
 
 authorize = ActionAuthenticatorMixin._authenticate_and_authorize_action
 

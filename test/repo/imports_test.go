@@ -209,7 +209,7 @@ func TestHeavyImports(t *testing.T) {
 		"github.com/jotaen":             {"cmd/sabot"},
 		"github.com/reeflective":        {"internal/cli/sqlshell"},
 		"github.com/aws/aws-sdk-go-v2":  {"internal/base/awsauth", "connectors/kinesis", "connectors/iceberg"},
-		"github.com/aws/aws-lambda-go":  {"lambda"},
+		"github.com/aws/aws-lambda-go":  {"lambda", "terraform/try/measure"},
 		"github.com/google/flatbuffers": {"objstate/segment", "internal/codec/parquet"},
 		"github.com/minio/minio-go":     {"objstore/s3", "internal/testutil/miniotest", "connectors/iceberg/internal"},
 		"gocloud.dev":                   {"objstore/gcs", "objstore/azure", "objstore/internal/gocloud"},

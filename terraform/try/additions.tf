@@ -1,0 +1,38 @@
+# try-aws adds this file to its copy of examples/lambda.
+
+variable "job" {
+  description = "Name of this run, with which the names of its jobs begin."
+  type        = string
+}
+
+resource "aws_ecr_repository" "try" {
+  name         = "sabot-${var.job}"
+  force_delete = true # also deletes the image
+}
+
+module "measure_role" {
+  source  = "../../modules/role"
+  name    = "sabot-${var.job}-measure"
+  service = "lambda.amazonaws.com"
+  bucket  = module.bucket.name
+  prefix  = "measure"
+  job     = var.job
+}
+
+resource "aws_lambda_function" "measure" {
+  function_name = "sabot-${var.job}-measure"
+  role          = module.measure_role.arn
+  filename      = "measure.zip"
+  runtime       = "provided.al2023"
+  handler       = "bootstrap"
+  architectures = ["arm64"]
+  memory_size   = 1769 # one vCPU
+  timeout       = 240
+  environment {
+    variables = { BUCKET = "s3://${module.bucket.name}/measure/${var.job}" }
+  }
+}
+
+output "repository" {
+  value = aws_ecr_repository.try.repository_url
+}
