@@ -116,7 +116,7 @@ func (p *poll) displace(old *entry, by connectors.Split) connectors.Split {
 		s.Warning = old.path() + " was replaced before it was read. Only its new content is read"
 	case !old.consumed():
 	case !old.finished():
-		s.Warning = old.path() + " was replaced after only a part of it had been read." + effect
+		s.Warning = old.path() + " was replaced after only a part of it had been read, so the rest is lost." + effect
 		s.FollowsGap = true
 	case by.Start == "":
 		s.Warning = old.path() + " was replaced after it had been read." + effect
