@@ -50,7 +50,7 @@ func FreshManifest(old *pb.Manifest, s Start) *pb.Manifest {
 	manifest.Term, manifest.Epoch, manifest.Floor = old.Term+1, old.Epoch, old.Floor
 	manifest.Generation, manifest.OldRuns = old.Generation+1, oldRuns(old)
 	manifest.Instance = proto.CloneOf(old.Instance)
-	manifest.AdvisedWorkers = old.AdvisedWorkers
+	manifest.Advice = proto.CloneOf(old.Advice)
 	if s.Run == old.Run {
 		manifest.OldRuns, manifest.Swept = slices.Clone(old.OldRuns), old.Swept
 		manifest.Undone, manifest.Destinations = slices.Clone(old.Undone), slices.Clone(old.Destinations)

@@ -48,7 +48,7 @@ func Restored(current, copied *pb.Manifest, pin *pb.Pin) (*pb.Manifest, Repeated
 	manifest.Incidents, manifest.FailingSinceUs = slices.Clone(current.Incidents), 0
 	manifest.OldRuns, manifest.Swept = slices.Clone(current.OldRuns), current.Swept
 	manifest.Instance = proto.CloneOf(current.Instance)
-	manifest.AdvisedWorkers = current.AdvisedWorkers
+	manifest.Advice = proto.CloneOf(current.Advice)
 	manifest.Rewound = rewound(current, copied)
 	manifest.VoidOutputs = voidOutputs(current, copied, manifest.Rewound)
 	manifest.Destinations = slices.Clone(current.Destinations) // a restore does not empty them

@@ -99,7 +99,7 @@ func (m *Machine) stopTimedOut() {
 // mustCommit reports whether a change is waiting for the next manifest.
 func (m *Machine) mustCommit(now time.Time) bool {
 	listed := m.open == nil && len(m.listings) > 0
-	hasNews := m.damage != nil || m.needed != 0
+	hasNews := m.damage != nil || m.advice != nil
 	return m.complete() || m.restartDue() || m.reassignDue(now) || listed || m.pinsDue() || hasNews
 }
 

@@ -108,7 +108,7 @@ type Machine struct {
 	congested []string        // sinks whose sources are paused, as last logged
 	advised   map[string]bool // operators whose remedy for bad records has been logged
 	damage    *damageChange   // for the next manifest; nil: none
-	needed    uint32          // workers, for the next manifest; 0: no change
+	advice    *pb.Advice      // for the next manifest; nil: no change
 	commit    *commitInFlight
 
 	stopping   bool

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"google.golang.org/protobuf/proto"
+
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/base"
@@ -140,18 +142,19 @@ func (m *Machine) Rescale(n int, now time.Time) error {
 }
 
 // Advise commits the number of workers that the job needs, so that the next coordinator starts from it.
-func (m *Machine) Advise(workers int, now time.Time) {
-	m.needed = uint32(workers)
+// The caller must not modify advice afterwards.
+func (m *Machine) Advise(advice *pb.Advice, now time.Time) {
+	m.advice = advice
 	m.advance(now)
 }
 
-// recordAdvice puts a pending number of workers into the next manifest, and reports whether that changes it.
+// recordAdvice puts pending advice into the next manifest, and reports whether that changes it.
 func (m *Machine) recordAdvice(body *pb.Manifest) (changed bool) {
-	changed = m.needed != 0 && m.needed != body.AdvisedWorkers
+	changed = m.advice != nil && !proto.Equal(m.advice, body.Advice)
 	if changed {
-		body.AdvisedWorkers = m.needed
+		body.Advice = m.advice
 	}
-	m.needed = 0
+	m.advice = nil
 	return changed
 }
 

@@ -95,6 +95,22 @@ func TestWorkersMustRaiseTheRate(t *testing.T) {
 	}
 }
 
+func TestFailoverDuringATrial(t *testing.T) {
+	j := jobModel{arrival: 9, capacity: upTo(1), waits: true}
+	j.start(1)
+	decisions := j.run(25)
+	for range 4 {
+		advice := j.tracker.Advice()
+		j.tracker = NewTracker(j.tracker.limits)
+		j.tracker.Resume(advice)
+		decisions = append(decisions, j.run(20)...)
+	}
+	decisions = append(decisions, j.run(60)...)
+	if !slices.Equal(decisions, []int{2, 1}) {
+		t.Errorf("decisions %v, want 2 and then 1", decisions)
+	}
+}
+
 func TestFailedIncreaseIsRetried(t *testing.T) {
 	j := jobModel{arrival: 3, capacity: upTo(1), waits: true}
 	j.start(1)

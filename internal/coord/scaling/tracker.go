@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"slices"
 	"time"
+
+	"github.com/sabot-stream/sabot/checkpoint/pb"
 )
 
 // Time spans for measuring rates.
@@ -73,12 +75,22 @@ type minute struct {
 // NewTracker returns a Tracker without measurements.
 func NewTracker(l Limits) *Tracker { return &Tracker{limits: l} }
 
-// Resume continues from the last decision of another Tracker. The workers that are connected at the start
-// say nothing about the need: in a rollout, they are either still starting or there twice.
-func (t *Tracker) Resume(workers int) { t.workers = workers }
+// Resume continues from the last decision of another Tracker, which may be nil. The workers that are connected
+// at the start say nothing about the need: in a rollout, they are either still starting or there twice.
+func (t *Tracker) Resume(a *pb.Advice) {
+	t.workers = int(a.GetWorkers())
+	t.gain.proven = rates{workers: int(a.GetProvenWorkers()), read: a.GetProvenRate(), work: a.GetProvenWork()}
+}
 
-// Decided returns the last decision, or 0 if Observe has so far only repeated the number of running workers.
-func (t *Tracker) Decided() int { return t.workers }
+// Advice returns the argument for another Tracker's Resume. Its number of workers is 0 if Observe has so far only
+// repeated the number of running workers.
+func (t *Tracker) Advice() *pb.Advice {
+	a := &pb.Advice{Workers: uint32(t.workers)}
+	if p := t.gain.proven; p.workers < t.workers { // Otherwise each failover would turn a trial into the next base.
+		a.ProvenWorkers, a.ProvenRate, a.ProvenWork = uint32(p.workers), p.read, p.work
+	}
+	return a
+}
 
 // Observe adds a sample and returns the decision for it. Samples must be in order of time.
 func (t *Tracker) Observe(s Sample) Status {

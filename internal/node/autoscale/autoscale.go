@@ -37,7 +37,7 @@ type Advisor struct {
 type measurement struct {
 	scaling.Status
 	lag     time.Duration // -1: unknown
-	decided int           // as from Tracker.Decided
+	decided int           // as from Tracker.Advice
 }
 
 // NewAdvisor returns an advisor without samples.
@@ -51,9 +51,10 @@ func (a *Advisor) Run(ctx context.Context, d *coord.Driver) {
 	for {
 		if st, err := d.Status(ctx); err == nil {
 			a.observe(st)
-			if n := a.tracker.Decided(); n != 0 && n != int(st.Manifest.AdvisedWorkers) {
+			advice, stored := a.tracker.Advice(), st.Manifest.Advice
+			if advice.Workers != stored.GetWorkers() || advice.ProvenWorkers != stored.GetProvenWorkers() {
 				// If the term has ended, the next one commits the number.
-				_ = d.Do(ctx, func(m *coord.Machine, now time.Time) { m.Advise(n, now) })
+				_ = d.Do(ctx, func(m *coord.Machine, now time.Time) { m.Advise(advice, now) })
 			}
 		}
 		if a.clock.Sleep(ctx, sampleInterval) != nil {
@@ -64,11 +65,11 @@ func (a *Advisor) Run(ctx context.Context, d *coord.Driver) {
 
 func (a *Advisor) observe(st coord.Status) {
 	if a.last.Load() == nil {
-		a.tracker.Resume(int(st.Manifest.AdvisedWorkers))
+		a.tracker.Resume(st.Manifest.Advice)
 	}
 	sample, lag := SampleOf(st, a.clock.Now())
 	status := a.tracker.Observe(sample)
-	a.last.Store(&measurement{Status: status, lag: lag, decided: a.tracker.Decided()})
+	a.last.Store(&measurement{Status: status, lag: lag, decided: int(a.tracker.Advice().Workers)})
 }
 
 // target is the size that the workers' service should have.

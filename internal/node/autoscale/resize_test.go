@@ -92,7 +92,7 @@ func TestSizeUnderANewLeader(t *testing.T) {
 			if s := p.after(time.Minute); s.reads != 0 {
 				t.Errorf("%s: %d calls before the first sample", name, s.reads)
 			}
-			st := coord.Status{Manifest: &pb.Manifest{AdvisedWorkers: c.stored}}
+			st := coord.Status{Manifest: &pb.Manifest{Advice: &pb.Advice{Workers: c.stored}}}
 			for range c.connected {
 				st.Workers = append(st.Workers, coord.WorkerStatus{Has: true})
 			}

@@ -223,7 +223,7 @@ func TestAdviceSurvivesARollout(t *testing.T) {
 		p := c.Coordinator()
 		old := []*runtest.Process{c.Worker("one"), c.Worker("two")}
 		_, end := autoscaler(c, p, scaling.Limits{})
-		c.Wait(p, "the first advice", func(m *pb.Manifest) bool { return m.AdvisedWorkers == 2 })
+		c.Wait(p, "the first advice", func(m *pb.Manifest) bool { return m.Advice.GetWorkers() == 2 })
 		end()
 		for _, x := range append(old, p) {
 			x.Kill()
