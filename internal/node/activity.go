@@ -53,6 +53,13 @@ type failure struct {
 
 func (a *activity) hasFailed() bool { return a.failure.Load() != nil }
 
+// releaseWorkers leaves a job that has no input with the minimum of workers, if this process sets their number.
+func (a *activity) releaseWorkers(ctx context.Context) {
+	if a.resizer != nil {
+		a.resizer.Shrink(ctx)
+	}
+}
+
 // isFailing reports whether the job has failed recently, or its workers cannot be scaled.
 func (a *activity) isFailing() bool {
 	return a.monitor.Failing() || (a.resizer != nil && a.resizer.Failing())

@@ -95,6 +95,9 @@ func (c Coordinator) Run(ctx context.Context) (_ Outcome, err error) {
 		return l.replanning(ctx, func() (Outcome, error) { return c.runTerm(ctx, l) })
 	}
 	outcome, err := recorder.record(ctx, func() (Outcome, error) { return l.verifying(ctx, run) })
+	if err == nil && outcome.finished() {
+		a.releaseWorkers(ctx)
+	}
 	return outcome, outcome.withFailedResults(c.Flags, err)
 }
 

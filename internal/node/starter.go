@@ -231,6 +231,7 @@ func (s *starter) awaitInput(ctx context.Context, t tenure, none *startup.NoInpu
 	if h.OnWait != nil {
 		h.OnWait()
 	}
+	h.activity.releaseWorkers(ctx)
 	req := none.Request
 	req.Notice = func(string) {} // the next attempt to start shows them
 	reasons := map[string]string{}

@@ -4,8 +4,10 @@
 package autoscale
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
+	"math"
 	"net/http"
 	"sync/atomic"
 	"time"
@@ -29,7 +31,7 @@ type Advisor struct {
 	OfLeader func() []byte
 
 	clock   clock.Clock
-	minimum int
+	limits  scaling.Limits
 	tracker *scaling.Tracker
 	last    atomic.Pointer[measurement] // nil until this process leads
 }
@@ -42,7 +44,7 @@ type measurement struct {
 
 // NewAdvisor returns an advisor without samples.
 func NewAdvisor(l scaling.Limits, c clock.Clock) *Advisor {
-	return &Advisor{clock: c, minimum: max(1, l.Min), tracker: scaling.NewTracker(l)}
+	return &Advisor{clock: c, limits: l, tracker: scaling.NewTracker(l)}
 }
 
 // Run samples the load until ctx is canceled. It stores each decision in the manifest, from which the advisor of
@@ -72,13 +74,10 @@ func (a *Advisor) observe(st coord.Status) {
 	a.last.Store(&measurement{Status: status, lag: lag, decided: int(a.tracker.Advice().Workers)})
 }
 
-// target is the size that the workers' service should have.
-type target struct {
-	workers   int
-	isMinimum bool // a larger size is acceptable too
-}
+// target is the range of sizes that the workers' service may have.
+type target struct{ least, most int }
 
-// target returns the size for a Resizer. ok is false before the first sample.
+// target returns the sizes for a Resizer. ok is false before the first sample.
 func (a *Advisor) target() (t target, ok bool) {
 	m := a.last.Load()
 	if m == nil {
@@ -86,10 +85,12 @@ func (a *Advisor) target() (t target, ok bool) {
 	}
 	if m.decided == 0 {
 		// The advice only repeats the connected workers. Obeying it would stop tasks that are starting.
-		return target{workers: a.minimum, isMinimum: true}, true
+		return target{a.minimum(), cmp.Or(a.limits.Max, math.MaxInt)}, true
 	}
-	return target{workers: m.decided}, true
+	return target{m.decided, m.decided}, true
 }
+
+func (a *Advisor) minimum() int { return max(1, a.limits.Min) }
 
 // SampleOf returns the scaling model's input and the highest source lag, or -1 if the lag is
 // unknown. Samples taken during a bucket outage are stale: throughput then says nothing about

@@ -78,6 +78,15 @@ func (r *Resizer) Run(ctx context.Context) {
 	}
 }
 
+// Shrink makes one attempt to give the service its minimum size, for a job that has no work. Only the leader may call
+// it, and not during Run.
+func (r *Resizer) Shrink(ctx context.Context) {
+	least := r.advisor.minimum()
+	if err := r.apply(ctx, target{least, least}); err != nil && ctx.Err() == nil {
+		r.log.Warn("cannot remove the idle workers from their service", "error", err)
+	}
+}
+
 // apply resizes the service unless it already meets the target.
 func (r *Resizer) apply(ctx context.Context, want target) error {
 	ctx, cancel := context.WithTimeout(ctx, resizeTimeout)
@@ -86,13 +95,14 @@ func (r *Resizer) apply(ctx context.Context, want target) error {
 	if err != nil {
 		return err
 	}
-	if size == want.workers || (want.isMinimum && size > want.workers) {
+	workers := max(want.least, min(size, want.most))
+	if workers == size {
 		return nil
 	}
-	if err := r.service.Resize(ctx, want.workers); err != nil {
+	if err := r.service.Resize(ctx, workers); err != nil {
 		return err
 	}
-	r.log.Info("resized the workers' service", "from", size, "to", want.workers)
+	r.log.Info("resized the workers' service", "from", size, "to", workers)
 	return nil
 }
 

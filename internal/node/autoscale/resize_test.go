@@ -83,6 +83,7 @@ func TestSizeUnderANewLeader(t *testing.T) {
 		"workers of a new job are starting":  {connected: 1, size: 4, want: 4},
 		"old and new workers overlap":        {connected: 4, size: 2, want: 2},
 		"the service is below the minimum":   {limits: scaling.Limits{Min: 3}, connected: 1, size: 1, want: 3},
+		"the service is above the maximum":   {limits: scaling.Limits{Max: 2}, connected: 1, size: 8, want: 2},
 		"the service has no workers":         {want: 1},
 		"the last leader has not applied it": {stored: 6, connected: 3, size: 3, want: 6},
 		"the maximum has been lowered":       {limits: scaling.Limits{Max: 2}, stored: 6, connected: 6, size: 6, want: 2},
@@ -102,6 +103,16 @@ func TestSizeUnderANewLeader(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestJobWithoutWorkGetsTheMinimum(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := startPlatform(t, scaling.Limits{Min: 2}, platformState{size: 8})
+		p.resizer.Shrink(t.Context())
+		if s := p.after(time.Minute); s.size != 2 {
+			t.Errorf("the size is %d, want 2", s.size)
+		}
+	})
 }
 
 func TestServiceFollowsTheAdvice(t *testing.T) {
