@@ -53,6 +53,8 @@ func TestRenderedChart(t *testing.T) {
 	}
 	for _, wrong := range []string{"image=flights", "image=flights,bucket=jobs", "image=flights,bucket=s3://jobs,worker.replicas=2",
 		"image=flights,bucket=s3://jobs,parameters.http=:80", "bucket=s3://jobs",
+		"image=flights,bucket=s3://jobs,autoscaling.min=20", "image=flights,bucket=s3://jobs,parameters.max-workers=4",
+		"image=flights,bucket=s3://jobs,autoscaling.enabled=true,parameters.http-token-file=/token",
 		"image=flights,bucket=s3://jobs,httpSources.ports.orders=8080",
 		"bucket=s3://jobs,sql.enabled=true,sql.tlsSecret=a", "bucket=s3://jobs,sql.enabled=true,sql.passwordSecret=a"} {
 		if out, err := exec.CommandContext(t.Context(), helm, "template", "sabot", "--set", wrong).CombinedOutput(); err == nil {

@@ -1,4 +1,7 @@
 {{- if include "sabot.hasCluster" . }}
+{{- if gt (int .Values.autoscaling.min) (int .Values.autoscaling.max) }}
+{{- fail "autoscaling.min exceeds autoscaling.max: raise the maximum too" }}
+{{- end }}
 apiVersion: apps/v1
 kind: Deployment
 metadata:

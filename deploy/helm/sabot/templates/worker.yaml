@@ -60,7 +60,10 @@ spec:
     matchLabels: {{- include "sabot.selector" . | nindent 6 }}
       app.kubernetes.io/component: worker
 {{- if .Values.autoscaling.enabled }}
-{{- $needsToken := .Values.serviceMonitor.tokenSecret }}
+{{- if and (hasKey .Values.parameters "http-token-file") (not .Values.serviceMonitor.tokenSecret) }}
+{{- fail "KEDA cannot read parameters.http-token-file: set serviceMonitor.tokenSecret to a secret with that token" }}
+{{- end }}
+{{- $needsToken := or .Values.serviceMonitor.tokenSecret (hasKey .Values.parameters "http-token") }}
 {{- range .Values.env }}
 {{- $needsToken = or $needsToken (eq .name "SABOT_HTTP_TOKEN") }}
 {{- end }}
