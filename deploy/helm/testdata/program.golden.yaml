@@ -213,6 +213,8 @@ metadata:
     app.kubernetes.io/managed-by: Helm
     helm.sh/chart: sabot-0.1.0
 spec:
+  # Each change of the workers restarts the job and delays the advice, so a rollout starts all new pods at once.
+  strategy: {rollingUpdate: {maxSurge: 100%, maxUnavailable: 25%}}
   selector:
     matchLabels:
       app.kubernetes.io/name: sabot

@@ -8,6 +8,8 @@ spec:
   {{- if not .Values.autoscaling.enabled }}
   replicas: {{ .Values.workers.replicas }}
   {{- end }}
+  # Each change of the workers restarts the job and delays the advice, so a rollout starts all new pods at once.
+  strategy: {rollingUpdate: {maxSurge: 100%, maxUnavailable: 25%}}
   selector:
     matchLabels: {{- include "sabot.selector" . | nindent 6 }}
       app.kubernetes.io/component: worker
