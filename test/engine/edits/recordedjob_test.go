@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/internal/testutil/yamljob"
@@ -30,7 +31,9 @@ type recordedJob struct {
 
 func newRecordedJob(t *testing.T, position, language string, jobs []string) *recordedJob {
 	j := &recordedJob{t: t, position: position, language: language, dir: t.TempDir(), jobs: jobs}
-	j.options = run.Options{Store: mem.New(), Partitions: 2, Lanes: 1, UntilIdle: true, CacheSize: -1}
+	// On a slow machine, a periodic checkpoint would add an intermediate result to a log.
+	j.options = run.Options{Store: mem.New(), Partitions: 2, Lanes: 1, UntilIdle: true, CacheSize: -1,
+		Checkpoint: time.Hour}
 	return j
 }
 
