@@ -210,11 +210,13 @@ func admit(src *pb.Source, n *pb.Split, watermark base.Time, owner func() uint32
 		Bytes:    n.Bytes,
 		Bounded:  n.Bounded,
 		Position: n.Position,
-		After:    slices.Clone(n.After),
 		Ended:    n.Ended,
 		Problem:  n.Problem,
 		Group:    owner(),
 		Added:    src.Discoveries,
+	}
+	if !src.Sequential { // see SetSequential
+		s.After = slices.Clone(n.After)
 	}
 	s.WatermarkUs, s.HasWatermark = StoredWatermark(watermark)
 	s.Ahead, src.Ahead = src.Ahead, nil

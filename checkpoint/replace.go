@@ -98,7 +98,8 @@ func (l Listing) relink(src *pb.Source) {
 }
 
 // SetSequential sets whether a source is read one split at a time, and if so moves all of its open
-// splits to one group. No group may be running.
+// splits to one group. That group reads them in their order, without waiting for a commit between
+// two of them, so they need no predecessors. No group may be running.
 func SetSequential(src *pb.Source, sequential bool) {
 	src.Sequential = sequential
 	if !sequential {
@@ -108,6 +109,7 @@ func SetSequential(src *pb.Source, sequential bool) {
 	for _, s := range src.Splits {
 		if !s.Ended {
 			s.Group = group
+			s.After = nil
 		}
 	}
 }

@@ -36,3 +36,27 @@ func TestWatermarkOfASplitSetAside(t *testing.T) {
 		}
 	}
 }
+
+// A lane may read several splits of a sequential source before the next commit, which would be
+// refused if they still named predecessors.
+func TestOnlyParallelSplitsWaitForPredecessors(t *testing.T) {
+	src := &pb.Source{Name: "in", Live: true}
+	manifest := &pb.Manifest{Sources: []*pb.Source{src}}
+	var listed []*pb.Split
+	add := func(s *pb.Split) {
+		l := ListingOf(manifest, src)
+		listed = append(listed, s)
+		l.Now = listed
+		Discovered(manifest, l, func() uint32 { return 0 })
+	}
+	add(&pb.Split{Id: "a"})
+	add(&pb.Split{Id: "b", After: []string{"a"}})
+	if len(src.Splits[1].After) != 1 {
+		t.Fatalf("b does not wait for a: %v", src.Splits)
+	}
+	SetSequential(src, true)
+	add(&pb.Split{Id: "c", After: []string{"b"}})
+	if len(src.Splits[1].After)+len(src.Splits[2].After) > 0 {
+		t.Errorf("splits of a sequential source have predecessors: %v", src.Splits)
+	}
+}

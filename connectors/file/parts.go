@@ -323,14 +323,13 @@ func (d divider) keep(file connectors.Split) []connectors.Split {
 // resume returns the n parts for the successor of a divided file. A part that is reopened at its
 // end just ends again.
 func (d divider) resume(file connectors.Split, n int) []connectors.Split {
-	parts, wasPending := partsOf(file, n), false
+	parts := partsOf(file, n)
 	for i, old := range d.divided[file.Replaces] {
 		parts[i].Replaces = old.ID
-		wasPending = wasPending || !old.Ended || old.Interrupted
 	}
 	// An edit may have made the order matter. The engine orders the parts that are pending when the
-	// job starts, but cannot foresee that a file will be repaired or come back.
-	if !d.mayDivide && !wasPending && !file.Ended {
+	// job starts, but cannot foresee that a file will be repaired, moved or brought back.
+	if !d.mayDivide && !file.Ended {
 		for i := 1; i < n; i++ {
 			parts[i].After = []connectors.SplitID{parts[i-1].ID}
 		}

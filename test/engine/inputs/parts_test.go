@@ -361,14 +361,17 @@ func TestAFileIsDividedOnceItIsComplete(t *testing.T) {
 
 func TestRepairedPartsWaitForEachOtherIfOrderMatters(t *testing.T) {
 	tier.Integration(t)
-	r := newPartsReader(t, "local", runtest.LargeParquet(t))
-	r.play("watch damage start read poll order upload poll")
-	for i := 1; i < 4; i++ {
-		if s := r.known.Splits[i]; !slices.Equal(s.After, []connectors.SplitID{r.known.Splits[i-1].ID}) {
-			t.Errorf("%s waits for %v, want the previous part", s.ID, s.After)
+	body := runtest.LargeParquet(t)
+	for _, later := range []string{"", "rename read poll", "rename start"} {
+		r := newPartsReader(t, "local", body)
+		r.play("watch damage start read poll order upload poll " + later)
+		for i := 1; i < 4; i++ {
+			if s := r.known.Splits[i]; !slices.Equal(s.After, []connectors.SplitID{r.known.Splits[i-1].ID}) {
+				t.Errorf("after %q, %s waits for %v, want the previous part", later, s.ID, s.After)
+			}
 		}
+		r.finish()
 	}
-	r.finish()
 }
 
 func TestPartsDependOnTheBacklogOfTheFirstTwin(t *testing.T) {
