@@ -13,7 +13,7 @@ type Configurable interface {
 
 // Settings holds the settings of a database that can change a value, in the terms of PostgreSQL.
 type Settings struct {
-	// TimeZone is empty for UTC. It may be a name that Sabot does not know.
+	// TimeZone is empty for "UTC". It may be a synonym of that, or a name that Sabot does not know.
 	TimeZone string `json:"time_zone,omitempty"`
 	// Others has those that differ from PostgreSQL's built-in defaults, by their names in lower case.
 	Others map[string]string `json:"settings,omitempty"`

@@ -67,6 +67,10 @@ func SettingZone(value string) string {
 	return value
 }
 
+// IsUTC reports whether a value of the setting TimeZone computes and prints exactly as the default does.
+// GMT does not, because to_char prints its abbreviation.
+func IsUTC(value string) bool { return value == "" || value == "UTC" || value == "Etc/UTC" }
+
 // Abbreviations returns the sorted abbreviations that SQLZone accepts, apart from the names of UTC.
 func Abbreviations() []string {
 	names := slices.AppendSeq(slices.Collect(maps.Keys(abbreviations)), maps.Keys(regionalAbbreviations))

@@ -28,7 +28,7 @@ var valueSettings = map[string][]string{
 	"quote_all_identifiers":       {"off"},
 	"server_encoding":             {"UTF8"},
 	"standard_conforming_strings": {"on"},
-	"timezone":                    {"UTC", "Etc/UTC", "GMT"},
+	"timezone":                    {"UTC"},
 	"timezone_abbreviations":      {"Default"},
 	"transform_null_equals":       {"off"},
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/sabot-stream/sabot/arrow/calendar"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/connectors"
 )
@@ -81,9 +82,12 @@ func (m Mirror) View(schema, name string) (_ MirrorDefinition, ok bool) {
 // Defaults returns the settings of the job's database. If it has several, the first one with settings counts.
 func (p *Plan) Defaults() connectors.Defaults {
 	for _, m := range p.Mirrors {
-		if m.TimeZone != "" || m.Others != nil || len(m.SearchPath) > 0 {
+		if !calendar.IsUTC(m.TimeZone) || m.Others != nil || len(m.SearchPath) > 0 {
 			return m.Defaults
 		}
+	}
+	if len(p.Mirrors) > 0 {
+		return p.Mirrors[0].Defaults // It may have another name for UTC.
 	}
 	return connectors.Defaults{}
 }

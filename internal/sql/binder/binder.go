@@ -176,6 +176,7 @@ type Binder struct {
 	windowBounds          map[string]windowBound // by column
 	work                  int                    // the number of query blocks so far
 	viewHeight            int                    // the sum of the heights of the views that are being bound
+	zoneName              string                 // Env.Zone, as current_setting spells it
 	literalZone           string                 // see writtenIn; empty: the zone of the session
 
 	excluded map[string]string // by column of a scan: the error for a result that depends on it

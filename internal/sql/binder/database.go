@@ -117,7 +117,7 @@ func (b *Binder) zoneSetting(c *parser.Call) plan.Expr {
 			"the value instead")
 	}
 	b.Zones.Matters = true
-	return plan.Cast(cmp.Or(b.env.Zone, "UTC"), types.String)
+	return plan.Cast(b.zoneName, types.String)
 }
 
 // settingIn returns the call in (SELECT current_setting('name')), and nil for any other subquery.

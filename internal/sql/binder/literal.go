@@ -45,7 +45,8 @@ func (b *Binder) parameter(at node, e plan.Expr) plan.Expr {
 // returned function is called. An empty zone changes nothing.
 func (b *Binder) writtenIn(zone string) (restore func()) {
 	session, literals := b.env.Zone, b.literalZone
-	if zone != "" && zone != cmp.Or(literals, session, "UTC") {
+	current := cmp.Or(literals, session)
+	if zone != "" && zone != current && !(calendar.IsUTC(zone) && calendar.IsUTC(current)) {
 		b.env.Zone, b.literalZone = cmp.Or(session, "UTC"), zone
 	}
 	return func() { b.env.Zone, b.literalZone = session, literals }

@@ -1,11 +1,13 @@
 package binder
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/sabot-stream/sabot/arrow/calendar"
 	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/internal/parser"
@@ -23,6 +25,10 @@ func New(env Env, source string) *Binder {
 	b.jsonCollations = map[string]string{}
 	b.lowerBounds = map[string]lowerBound{}
 	b.excluded = map[string]string{}
+	b.zoneName = cmp.Or(env.Zone, "UTC")
+	if calendar.IsUTC(env.Zone) {
+		b.env.Zone = "" // Without conversions, more queries can use windows and indexes.
+	}
 	b.writtenIn(env.LiteralZone)
 	return b
 }

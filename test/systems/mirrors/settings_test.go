@@ -45,10 +45,12 @@ func testSettingsOfTheDatabase(t *testing.T, server *servertest.Postgres) {
 	}
 
 	// As in PostgreSQL, a literal keeps the zone in which it was written.
-	r.from.Exec(alterDatabase("timezone = 'UTC'", "datestyle = 'ISO, MDY'"))
+	r.from.Exec(alterDatabase("timezone = 'Etc/UTC'", "datestyle = 'ISO, MDY'"))
 	r.job.Kill()
 	r.start()
 	r.expect(all, "04/t/04/05")
+	r.send("create materialized view meters.zone as select distinct current_setting('timezone') as z from orders")
+	r.expect("select z, current_setting('timezone') from meters.zone", "Etc/UTC,Etc/UTC")
 	r.send("create materialized view meters.printed as select at::text from orders")
 	r.job.Kill()
 }
