@@ -99,7 +99,7 @@ func (m *Machine) stopTimedOut() {
 // mustCommit reports whether a change is waiting for the next manifest.
 func (m *Machine) mustCommit(now time.Time) bool {
 	listed := m.open == nil && len(m.listings) > 0
-	hasNews := m.damage != nil || m.advice != nil
+	hasNews := m.damage != nil || m.advice != nil || m.amendment != nil
 	return m.complete() || m.restartDue() || m.reassignDue(now) || listed || m.pinsDue() || hasNews
 }
 
@@ -134,9 +134,11 @@ func (m *Machine) nextManifest(now time.Time) (*pb.Manifest, commitInFlight) {
 	m.record(body, &c, now)
 	verified := m.recordDamage(body)
 	advised := m.recordAdvice(body)
+	c.amended = m.recordAmendment(body)
+	hasNews := verified || advised || c.amended
 	c.pack = m.moveInline(body)
 	// Pins come last, because they capture the final list of objects.
-	if pinned := m.pin(body, &c, now); !c.applied && !c.restart && !pinned && !listed && !verified && !advised {
+	if pinned := m.pin(body, &c, now); !c.applied && !c.restart && !pinned && !listed && !hasNews {
 		return nil, c
 	}
 	// An open checkpoint and compactions hold back the floor: their objects must not be deleted.
@@ -259,6 +261,7 @@ func (m *Machine) CommitDone(now time.Time) {
 	old := m.manifest
 	m.manifest, m.commit, m.lastCommit, m.commitTook = c.body, nil, now, now.Sub(c.since)
 	m.ready.Committed = c.snapshots
+	m.ready.Amended = c.amended
 	m.logCongestion()
 	// Until now, recovery could have started from the old manifest and needed its objects.
 	// Likewise, a pin protects the objects of its copy only once the pin is committed.
@@ -304,7 +307,12 @@ func (m *Machine) CommitFailed(err error) {
 // collect tracks newly unreferenced objects and requests the deletion of all collectable garbage.
 func (m *Machine) collect(old *pb.Manifest) {
 	for _, k := range checkpoint.Garbage(old, m.manifest) {
-		m.garbage[k] = true
+		// The keys of a definition are never used again, and an idle job does not raise its floor.
+		if slices.Contains(old.Definition.GetKeys(), k) {
+			m.ready.Garbage = append(m.ready.Garbage, k)
+		} else {
+			m.garbage[k] = true
+		}
 	}
 	for _, k := range checkpoint.Collectable(m.manifest, slices.Sorted(maps.Keys(m.garbage))) {
 		m.ready.Garbage = append(m.ready.Garbage, k)

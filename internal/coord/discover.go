@@ -65,7 +65,7 @@ func (d *Driver) discover(ctx context.Context, x Discovery, rounds <-chan uint64
 	var listed uint64 // the latest round that has got one
 	for {
 		due := d.opt.Clock.Now().Add(wait)
-		round, ok := d.untilListing(ctx, x.Sources, wait, more, rounds)
+		round, settled, ok := d.untilListing(ctx, x.Sources, wait, more, rounds)
 		if !ok {
 			return
 		}
@@ -87,6 +87,9 @@ func (d *Driver) discover(ctx context.Context, x Discovery, rounds <-chan uint64
 			}
 			_ = d.Do(ctx, replan) // fails only if the machine has ended
 			return
+		}
+		if settled != nil {
+			close(settled)
 		}
 		if d.giveUp(ctx, x.Sources[0], err, &fatalSince) {
 			return
@@ -195,24 +198,31 @@ func (d *Driver) giveUp(ctx context.Context, source string, err error, since *ti
 }
 
 // untilListing waits for the next poll, and returns false if ctx ends. It returns early with a round
-// that asks for a listing, if an ended split holds the watermark until its successors are found, or if a
-// source has fewer unread splits than its entry in more.
+// that asks for a listing, with a value of Driver.settling, if an ended split holds the watermark until
+// its successors are found, or if a source has fewer unread splits than its entry in more.
 func (d *Driver) untilListing(ctx context.Context, sources []string, wait time.Duration, more map[string]int,
-	rounds <-chan uint64) (round uint64, ok bool) {
+	rounds <-chan uint64) (round uint64, settled chan struct{}, ok bool) {
+	var settling <-chan chan struct{}
+	if sources[0] == Requests {
+		settling = d.settling
+	}
 	for due := d.opt.Clock.Now().Add(wait); ; {
 		left := due.Sub(d.opt.Clock.Now())
 		if left <= 0 {
-			return 0, true
+			return 0, nil, true
 		}
 		pause := d.opt.Clock.NewTimer(min(left, firstRelist))
 		select {
 		case <-pause.C:
 		case round = <-rounds:
 			pause.Stop()
-			return round, true
+			return round, nil, true
+		case settled = <-settling:
+			pause.Stop()
+			return 0, settled, true
 		case <-ctx.Done():
 			pause.Stop()
-			return 0, false
+			return 0, nil, false
 		}
 		for _, name := range sources {
 			src, unread := checkpoint.SourceOf(d.Manifest(), name), 0
@@ -220,11 +230,11 @@ func (d *Driver) untilListing(ctx context.Context, sources []string, wait time.D
 				if !s.Ended {
 					unread++
 				} else if checkpoint.HoldsWatermark(src, s) {
-					return 0, true
+					return 0, nil, true
 				}
 			}
 			if unread < more[name] {
-				return 0, true
+				return 0, nil, true
 			}
 		}
 	}

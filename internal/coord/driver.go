@@ -116,6 +116,8 @@ type Driver struct {
 	started   chan struct{} // closed when the machine accepts calls
 	suspected chan struct{} // holds a token if a reader has met damage; see SyncRequest.Verify
 	completed atomic.Pointer[completion]
+	amended   chan struct{}      // holds a token once an amendment is committed
+	settling  chan chan struct{} // to the discovery of requests, which closes each value after its next pass
 
 	listeners atomic.Pointer[map[string]string] // see Listeners
 }
@@ -145,6 +147,8 @@ func NewDriver(opt Options, store *checkpoint.Store) *Driver {
 		started: make(chan struct{}),
 
 		suspected: make(chan struct{}, 1),
+		amended:   make(chan struct{}, 1),
+		settling:  make(chan chan struct{}),
 	}
 	d.completed.Store(&completion{next: make(chan struct{})})
 	return d

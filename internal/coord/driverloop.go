@@ -148,6 +148,9 @@ func (l *loop) handle(ctx context.Context, ev event) error {
 func (l *loop) act(ctx context.Context, r Ready) *End {
 	l.confirm(ctx, &r)
 	l.complete(l.m)
+	if r.Amended {
+		base.Signal(l.amended)
+	}
 	for _, x := range r.List {
 		base.SendLatest(l.lists[x.Source], x.Round)
 	}

@@ -105,10 +105,11 @@ type Machine struct {
 	garbage   map[string]bool // unreferenced objects that are not yet collectable
 	pins      pinning
 	incidents incidents
-	congested []string        // sinks whose sources are paused, as last logged
-	advised   map[string]bool // operators whose remedy for bad records has been logged
-	damage    *damageChange   // for the next manifest; nil: none
-	advice    *pb.Advice      // for the next manifest; nil: no change
+	congested []string              // sinks whose sources are paused, as last logged
+	advised   map[string]bool       // operators whose remedy for bad records has been logged
+	damage    *damageChange         // for the next manifest; nil: none
+	advice    *pb.Advice            // for the next manifest; nil: no change
+	amendment *checkpoint.Amendment // likewise
 	commit    *commitInFlight
 
 	stopping   bool
@@ -174,6 +175,7 @@ type commitInFlight struct {
 	small     bool             // see Machine.isSmall
 	restart   bool             // all groups must then start from body
 	applied   bool             // body contains a new checkpoint
+	amended   bool             // body contains an amendment
 	since     time.Time
 	pins      []string            // new pins, whose copies must then be written
 	snapshots []*pb.SnapshotTimes // timings of the snapshots in body
@@ -188,6 +190,7 @@ type Ready struct {
 	Sweep    bool             // list the bucket for objects that failed workers have left behind
 	Copies   []Copy           // to write; report each result with CopyDone
 	List     []ListRequest    // report each result with Discovered or Checked
+	Amended  bool             // the commit that was just reported has the amendment
 	Logs     []Log
 	// The snapshots of the commit that was just reported, for observers.
 	Committed []*pb.SnapshotTimes

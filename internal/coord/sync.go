@@ -19,6 +19,9 @@ import (
 type SyncRequest struct {
 	Wait time.Duration // how long to wait for the round before answering with Waiting
 	Edit bool          // a request is pending, so the round also runs the discoveries with OnlyEdits
+	// OnlyRequests is set if the caller needs no input. The reply may then be Done as soon as the job has
+	// looked for requests, and has settled those that it can settle in this term.
+	OnlyRequests bool
 	// Verify is set if a reader has met a damaged object. The job then verifies the checksums of its
 	// state in the background, since it may never read that object itself.
 	Verify bool
@@ -87,6 +90,9 @@ func (d *Driver) Sync(ctx context.Context, r SyncRequest) (SyncReply, error) {
 		case <-ctx.Done():
 			return SyncReply{}, ctx.Err()
 		}
+	}
+	if r.OnlyRequests && d.looksForRequests() && !d.opt.UntilIdle { // Only a round keeps a short run from ending.
+		return d.settleRequests(ctx, timeout.C)
 	}
 	var round uint64
 	var reply SyncReply

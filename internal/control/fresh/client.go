@@ -21,6 +21,8 @@ import (
 type Options struct {
 	// Edit makes the job look for new requests.
 	Edit bool
+	// OnlyRequests, with Edit, waits for no input, and so spares the sources a round. The result is not fresh.
+	OnlyRequests bool
 	// MaxStaleness skips the sync if this client began a successful one within that time.
 	MaxStaleness time.Duration
 	// Awaits describes a build or an outage that the caller must wait for, or returns "". If it is
@@ -102,6 +104,9 @@ var errClosed = errors.New("the database is closed")
 // ErrUnreachable. If ctx ends, it is an *Error that says what the job was waiting for. If the job
 // does not exist, it wraps objstore.ErrNotFound.
 func (c *Client) Sync(ctx context.Context, name string, o Options) (Result, error) {
+	if o.OnlyRequests {
+		return c.add(name).await(ctx, o)
+	}
 	return c.sync(ctx, name, o, nil)
 }
 
@@ -213,7 +218,7 @@ func (c *Client) syncOnce(ctx context.Context, name string, o Options, followers
 		if failures, err = c.syncProducers(ctx, r.Commit.Manifest(), followed, followers); err != nil {
 			return Result{}, err
 		}
-		if r, err = j.await(ctx, o.Edit); err != nil {
+		if r, err = j.await(ctx, o); err != nil {
 			return Result{}, err
 		}
 	}

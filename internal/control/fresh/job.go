@@ -44,9 +44,10 @@ type success struct {
 
 // waiter is a request for a sync.
 type waiter struct {
-	edit   bool
-	gone   func() bool
-	result chan result // has room for the one result
+	edit         bool
+	onlyRequests bool
+	gone         func() bool
+	result       chan result // has room for the one result
 }
 
 // result has neither a commit nor an error if the request must be repeated.
@@ -76,13 +77,14 @@ func (j *job) setWaiting(reason string) {
 }
 
 // await returns a commit that includes all input before the call, apart from its producers' input.
-func (j *job) await(ctx context.Context, edit bool) (Result, error) {
+func (j *job) await(ctx context.Context, o Options) (Result, error) {
 	ctx, leave := context.WithCancel(ctx)
 	defer leave()
 	announced := make(chan *view.View, 1)
 	j.client.start(func() { j.watchInvocation(ctx, announced) })
 	for attempt := 0; ; attempt++ {
-		w := &waiter{edit: edit, gone: func() bool { return ctx.Err() != nil }, result: make(chan result, 1)}
+		w := &waiter{edit: o.Edit, onlyRequests: o.OnlyRequests, result: make(chan result, 1)}
+		w.gone = func() bool { return ctx.Err() != nil }
 		j.enqueue(w)
 		select {
 		case r := <-w.result:
@@ -123,7 +125,9 @@ func (j *job) serve() {
 		if batch, ticket = j.nextBatch(batch, ticket); len(batch) == 0 {
 			return
 		}
-		reply, err := j.call(request{Edit: hasEdit(batch), Verify: j.isDamaged.Swap(false), Ticket: ticket})
+		r := request{Edit: hasEdit(batch), Verify: j.isDamaged.Swap(false), Ticket: ticket}
+		r.OnlyRequests = !slices.ContainsFunc(batch, func(w *waiter) bool { return !w.onlyRequests })
+		reply, err := j.call(r)
 		j.setWaiting(reply.Waiting)
 		ticket = reply.Ticket
 		answered := batch

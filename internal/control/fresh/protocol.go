@@ -29,6 +29,8 @@ type request struct {
 	Edit   bool   `json:"edit,omitempty"`   // as in coord.SyncRequest
 	Verify bool   `json:"verify,omitempty"` // likewise
 	Ticket string `json:"ticket,omitempty"` // from the previous reply, to keep waiting for the same round
+
+	OnlyRequests bool `json:"only_requests,omitempty"` // as in coord.SyncRequest
 }
 
 // Reply is the answer of a leader or of a woken function.

@@ -206,12 +206,15 @@ func (x *execution) syncJob(ctx context.Context, job string, o fresh.Options) er
 		return cmp.Or(context.Cause(ctx), err)
 	}
 	x.jobs.Advance(job, synced.Commit)
+	delete(x.fetched, catalogOfJob(job))
+	if o.OnlyRequests {
+		return nil
+	}
 	if x.synced == nil {
 		x.synced = map[string]fresh.Result{}
 	}
 	synced.Commit = nil // An idle session must not keep it alive.
 	x.synced[job] = synced
-	delete(x.fetched, catalogOfJob(job))
 	return nil
 }
 

@@ -208,9 +208,11 @@ func (w *editWaiter) wait(ctx context.Context) error {
 	defer syncing.Wait()
 	defer stop()
 	synced := make(chan error, 1)
-	options := fresh.Options{Edit: true, Awaits: w.unfinishedBuild}
-	startSync := func() { syncing.Go(func() { synced <- w.syncJob(syncCtx, w.edit.job, options) }) }
-	startSync()
+	startSync := func(onlyRequests bool) {
+		options := fresh.Options{Edit: true, OnlyRequests: onlyRequests, Awaits: w.unfinishedBuild}
+		syncing.Go(func() { synced <- w.syncJob(syncCtx, w.edit.job, options) })
+	}
+	startSync(len(w.change.Awaited) == 0)
 
 	var builtAt time.Time
 	began, syncs, progress := clock.Real().Now(), 0, "it has not applied the statement yet"
@@ -259,7 +261,7 @@ func (w *editWaiter) wait(ctx context.Context) error {
 			return w.leaveToJob(job, fmt.Sprintf("job %s does not see the statement, perhaps because it may not read %s",
 				w.edit.job, checkpoint.NewPaths(w.edit.job).Requests()))
 		default:
-			startSync()
+			startSync(false)
 		}
 	}
 }
