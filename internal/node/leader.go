@@ -186,9 +186,12 @@ func (l *leader) supervise(ctx, work context.Context, driver *coord.Driver, stop
 // discoveries returns the periodic split discoveries that the coordinator must run.
 func (l *leader) discoveries(start startup.Start) (all []coord.Discovery) {
 	env, p := l.starter.env, start.Plan
+	amender := startup.NewAmender(env, l.Flags, start)
 	if !l.Flags.Drain { // a drain must finish the run as it is
 		all = append(all, coord.Discovery{Sources: []string{coord.Requests}, Every: requestInterval(p), OnlyEdits: true,
-			List: l.lookForRequests})
+			List: func(ctx context.Context, manifest *pb.Manifest, _ bool) ([]checkpoint.Listing, error) {
+				return nil, l.settleRequests(ctx, amender, manifest)
+			}})
 	}
 	lister := startup.NewLister(env, p)
 	for _, sources := range checkpoint.Twins(start.Manifest) {
@@ -211,7 +214,10 @@ func (l *leader) discoveries(start startup.Start) (all []coord.Discovery) {
 			IsCurrent: isCurrent,
 			List: func(ctx context.Context, manifest *pb.Manifest, exhaustive bool) ([]checkpoint.Listing, error) {
 				if n.IsMirrorCatalog() {
-					err := startup.CheckMirror(ctx, env, startup.LaterIntent(l.Flags), p, manifest, n.Name)
+					err := startup.CheckMirror(ctx, env, startup.LaterIntent(l.Flags), amender.Plan(), manifest, n.Name)
+					if errors.Is(err, startup.ErrRelisted) && !l.Flags.Drain && amender.Relist(ctx, l.driver()) == nil {
+						err = nil
+					}
 					// A change that concerns a view cannot wait, or its readers would get wrong rows.
 					isUrgent := errors.Is(err, startup.ErrRelisted) && isCurrent != nil && !isCurrent(ctx)
 					return nil, l.noteListing(err, exhaustive && !isUrgent)
@@ -225,14 +231,19 @@ func (l *leader) discoveries(start startup.Start) (all []coord.Discovery) {
 	return all
 }
 
-// lookForRequests ends the term if requests are pending, or a failed result is due for another build.
-func (l *leader) lookForRequests(ctx context.Context, manifest *pb.Manifest, _ bool) ([]checkpoint.Listing, error) {
-	isDue := startup.IsRetryDue(l.Flags, manifest, l.host.Clock.Now())
-	if !isDue && !startup.HasRequests(ctx, l.starter.env, manifest) {
-		return nil, nil
+// driver returns the driver of the current term.
+func (l *leader) driver() *coord.Driver { return l.host.activity.driver.Load() }
+
+// settleRequests ends the term if pending requests need a start, or a failed result is due for another build.
+func (l *leader) settleRequests(ctx context.Context, amender *startup.Amender, manifest *pb.Manifest) error {
+	err := connectors.ErrReplan
+	if !startup.IsRetryDue(l.Flags, manifest, l.host.Clock.Now()) {
+		err = amender.SettleRequests(ctx, l.driver())
 	}
-	l.hasRequests.Store(true)
-	return nil, connectors.ErrReplan
+	if errors.Is(err, connectors.ErrReplan) {
+		l.hasRequests.Store(true)
+	}
+	return err
 }
 
 // requestInterval returns how often a job looks for the requests of senders that cannot wake it

@@ -27,6 +27,8 @@ type Start struct {
 	MoreRequests bool
 	// MissingIn names the sources whose listing lacks a split that the job has not read to its end.
 	MissingIn []string
+
+	mirrors []plannedMirror // for the Amender
 }
 
 // Resumes reports whether an unfinished run continues with the same graph.
@@ -97,7 +99,7 @@ func newApplier(env *Env, d Decision) *applier {
 		d:     d,
 		sinks: newSinkChecker(env, d.basis, d.Graph, d.Manifest),
 		start: Start{Last: d.last, Plan: d.Plan, Graph: d.Graph, Manifest: d.Manifest, MustCommit: d.MustCommit,
-			StartsOver: d.Intent.StartOver},
+			StartsOver: d.Intent.StartOver, mirrors: d.mirrors},
 	}
 }
 

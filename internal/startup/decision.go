@@ -34,7 +34,8 @@ type Decision struct {
 	MustCommit bool
 
 	last     checkpoint.Head
-	standIns []*plan.Node // see edit.StandIns
+	standIns []*plan.Node    // see edit.StandIns
+	mirrors  []plannedMirror // as in Facts
 	basis    basis
 	saved    savedState
 }

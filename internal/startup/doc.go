@@ -41,6 +41,8 @@
 //	Check      reports the problems that they would meet, for the check command
 //	Rehearse   only asks whether the job can resume, for plan --diff and before a takeover
 //
+// While a term runs, its [Amender] settles the requests and listings that need no start.
+//
 // The package does not elect a leader, retry through an outage or run the job.
 //
 // # Rationale

@@ -32,7 +32,8 @@ type Facts struct {
 	Damage   *Damage                   // of the state of Last
 	Input    *Input
 
-	types *planner.TypeCache // affects no decision; may be nil
+	types   *planner.TypeCache // affects no decision; may be nil
+	mirrors []plannedMirror    // with which Resolved was compiled
 }
 
 // Damage lists the state that a resnapshot cannot correct, and so must rebuild.

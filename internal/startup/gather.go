@@ -32,6 +32,7 @@ func prepare(ctx context.Context, env *Env, intent Intent, last checkpoint.Head)
 	for {
 		facts.Now = env.Clock.Now()
 		d := Decide(facts, intent)
+		d.mirrors = facts.mirrors
 		for _, text := range d.Notices {
 			env.noticeOnce(text)
 		}

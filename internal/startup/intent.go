@@ -35,8 +35,9 @@ type Intent struct {
 	damagedTables []string      // those of Resnapshot that replace the damaged state
 	due           []*pb.Result  // see dueInTerm
 
-	repairs repairs
-	clients clientEdit
+	repairs  repairs
+	clients  clientEdit
+	amending *amending // nil unless the term continues
 
 	misfits map[planner.Result]string // the errors of the results that count as unbound
 }

@@ -332,22 +332,13 @@ func CheckMirror(ctx context.Context, env *Env, intent Intent, p *plan.Plan, man
 	if err != nil {
 		return err
 	}
-	// The text of a problem may differ at each attempt, for example by the id of a request.
-	isSame := func(now, was plan.MirrorTable) bool {
-		isSameTable := now.Source == was.Source && now.Dropped == was.Dropped && now.Active() == was.Active()
-		if now.IsOnDemand() && now.Definition != was.Definition { // the plan lists the columns even of an unusable table
-			return false
-		}
-		return isSameTable && (!now.Active() || (now.Definition == was.Definition && now.Copies == was.Copies)) &&
-			reflect.DeepEqual(now.Excluded, was.Excluded)
-	}
 	was := p.MirrorOf(name)
 	current := mirror.Describe(name, tables).Tables
-	if !slices.EqualFunc(copiedTables(current), copiedTables(was.Tables), isSame) {
+	if !slices.EqualFunc(copiedTables(current), copiedTables(was.Tables), isSameTable) {
 		return connectors.ErrReplan
 	}
 	hasSameOwner := func(now, was plan.MirrorTable) bool { return now.Owner == was.Owner || !p.TakesRequests() }
-	if !slices.EqualFunc(current, was.Tables, isSame) || !slices.EqualFunc(current, was.Tables, hasSameOwner) {
+	if !slices.EqualFunc(current, was.Tables, isSameTable) || !slices.EqualFunc(current, was.Tables, hasSameOwner) {
 		return ErrRelisted
 	}
 	now, err := planner.describe(ctx, m, tables)
@@ -358,10 +349,40 @@ func CheckMirror(ctx context.Context, env *Env, intent Intent, p *plan.Plan, man
 	return err
 }
 
+// isSameTable compares two listings of a table. The text of a problem may differ at each attempt, for
+// example by the id of a request.
+func isSameTable(now, was plan.MirrorTable) bool {
+	if now.Source != was.Source || now.Dropped != was.Dropped || now.Active() != was.Active() {
+		return false
+	}
+	if now.IsOnDemand() && now.Definition != was.Definition { // the plan lists the columns even of an unusable table
+		return false
+	}
+	isSameCopy := !now.Active() || (now.Definition == was.Definition && now.Copies == was.Copies)
+	return isSameCopy && reflect.DeepEqual(now.Excluded, was.Excluded)
+}
+
 // CurrencyCheck returns a function that reports whether the plan.Uses of p in a mirror are certainly
 // unchanged. It is far cheaper than CheckMirror. The result is nil if no statement has any.
 func CurrencyCheck(p *plan.Plan, name string) func(context.Context) bool {
 	definer, ok := p.Node(name).Impl.(*mirror.Mirror).From.(connectors.Definer)
+	used := usesOf(p, name)
+	if !ok || len(used.definitions)+len(used.columns) == 0 {
+		return nil
+	}
+	return func(ctx context.Context) bool {
+		isCurrent, err := definer.IsCurrent(ctx, used.definitions, used.columns)
+		return isCurrent && err == nil // CheckMirror reports a lasting error.
+	}
+}
+
+// uses holds the listed objects to which the plan.Uses of all queries refer in one mirror.
+type uses struct {
+	definitions []connectors.Definition
+	columns     map[connectors.TableName][]string
+}
+
+func usesOf(p *plan.Plan, name string) uses {
 	m := p.MirrorOf(name)
 	isUsed := map[string]bool{}
 	columns := map[connectors.TableName][]string{}
@@ -381,18 +402,19 @@ func CurrencyCheck(p *plan.Plan, name string) func(context.Context) bool {
 			columns[connectors.TableName{Schema: t.Schema, Table: t.Table}] = known
 		}
 	}
-	used := slices.DeleteFunc(listedDefinitions(m), func(d connectors.Definition) bool { return !isUsed[d.ID] })
-	if !ok || len(used)+len(columns) == 0 {
-		return nil
+	used := uses{columns: columns}
+	for _, d := range m.Definitions {
+		if isUsed[d.ID] {
+			used.definitions = append(used.definitions, d.Definition)
+		}
 	}
-	return func(ctx context.Context) bool {
-		isCurrent, err := definer.IsCurrent(ctx, used, columns)
-		return isCurrent && err == nil // CheckMirror reports a lasting error.
-	}
+	return used
 }
 
+func isCopied(t plan.MirrorTable) bool { return !t.IsOnDemand() && t.Active() }
+
 func copiedTables(all []plan.MirrorTable) []plan.MirrorTable {
-	return slices.DeleteFunc(slices.Clone(all), func(t plan.MirrorTable) bool { return t.IsOnDemand() || !t.Active() })
+	return slices.DeleteFunc(slices.Clone(all), func(t plan.MirrorTable) bool { return !isCopied(t) })
 }
 
 // withMirrors returns a plan with the nodes of the mirrored tables.

@@ -47,15 +47,6 @@ func ReadStart(ctx context.Context, env *Env, flags Flags, a Attempt) (checkpoin
 // The caller of Begin must first settle any removal in it.
 func (a Attempt) OwnerLog() []request.Request { return a.ofOwner }
 
-// HasRequests reports whether a running job must end its term, so that a start can settle requests.
-func HasRequests(ctx context.Context, env *Env, manifest *pb.Manifest) bool {
-	if len(request.Clients.Pending(readOrWarn(ctx, env, request.Clients), manifest)) > 0 {
-		return true
-	}
-	ofOwner := request.Owner.Pending(readOrWarn(ctx, env, request.Owner), manifest)
-	return slices.ContainsFunc(ofOwner, request.Request.IsRepair)
-}
-
 // readOrWarn returns the requests in a log. If the job cannot read them, it continues without them.
 func readOrWarn(ctx context.Context, env *Env, log request.Log) []request.Request {
 	if log == request.Clients && !env.Job.Outline.TakesRequests() {

@@ -40,11 +40,14 @@ func resolve(ctx context.Context, env *Env, intent Intent, facts *Facts) error {
 	if err != nil || !planner.IsDeferred(outline) {
 		return err
 	}
-	mirrors, err := planMirrors(ctx, env, intent, last)
-	if err != nil {
+	if intent.amending != nil {
+		facts.mirrors = intent.amending.mirrors
+	} else if facts.mirrors, err = planMirrors(ctx, env, intent, last); err != nil {
 		return err
 	}
+	mirrors := facts.mirrors
 	d := &describer{ctx: ctx, was: &plan.Plan{}, mirrors: mirrors, bytes: map[string]int64{}}
+	d.isAmending = intent.amending != nil
 	if hasProgress(last) && !intent.StartOver {
 		d.old, d.was = last, facts.Stored
 	}
@@ -105,7 +108,7 @@ func resolve(ctx context.Context, env *Env, intent Intent, facts *Facts) error {
 		missing := []*plan.Node{d.failed}
 		facts.Resolved = &plan.Plan{Job: outline.Job, Nodes: slices.Concat(missing, facts.Outline.Nodes)}
 		return &NoInputError{Sources: missing, Request: d.req, err: d.failure}
-	case d.failure == nil && d.old != nil:
+	case d.failure == nil && d.old != nil && !d.isAmending:
 		return explainRenames(env.Job, *d, req.Mirrors, err)
 	}
 	return cmp.Or(d.failure, err) // the failure has kept its kind, and may be retried
@@ -155,7 +158,8 @@ type describer struct {
 
 	bytes map[string]int64 // as in planner.Start.SourceBytes
 
-	hasAsked bool // a connector has described its columns
+	isAmending bool // it must not ask a connector
+	hasAsked   bool // a connector has described its columns
 
 	failed  *plan.Node // the first input that could not be described
 	failure error
@@ -195,8 +199,14 @@ func (d *describer) describe(n *plan.Node) (schema *arrow.Schema, err error) {
 		return schema, nil
 	}
 	req := d.req
-	d.hasAsked = d.hasAsked || n.Source == nil || !n.Source.Constant
-	if n.Lookup != nil {
+	needsConnector := n.Source == nil || !n.Source.Constant
+	if t := queriedTable(d.mirrors, n); d.isAmending && t.Listing != nil && t.IsOnDemand() {
+		return t.Listing.Columns, nil // These suffice to find a mistake, and any new source needs a start.
+	}
+	d.hasAsked = d.hasAsked || needsConnector
+	if d.isAmending && needsConnector {
+		err = errNeedsStart
+	} else if n.Lookup != nil {
 		if schema, _, err = n.Impl.(connectors.Table).Describe(d.ctx, req); err == nil {
 			return schema, nil
 		}

@@ -42,6 +42,9 @@ func (d *describer) compile(env *Env, intent Intent, outline *plan.Plan, req pla
 		if d.ctx.Err() != nil {
 			return p, unbound, err
 		}
+		if errors.Is(d.failure, errNeedsStart) {
+			return nil, nil, d.failure
+		}
 		ofClients, _ := errors.AsType[planner.ClientErrors](err)
 		ofProgram, _ := errors.AsType[*planner.ProgramErrors](err)
 		switch {

@@ -16,8 +16,8 @@ import (
 // lineageOf returns a job's plan with its relations. Status replies omit most of the plan, so it is
 // read from the bucket and cached.
 func (s *Server) lineageOf(ctx context.Context, j *jobSnapshot) (*lineage, error) {
-	// Any start may change the SQL, which is not part of the fingerprint.
-	of := fmt.Sprint(j.manifest.Run, " ", j.manifest.Term, " ", j.manifest.Fingerprint)
+	// Any start or amendment may change the SQL, which is not part of the fingerprint.
+	of := fmt.Sprint(j.manifest.Run, " ", j.manifest.Term, " ", j.manifest.Definition.GetDigest())
 	s.mu.Lock()
 	known := s.plans[j.name]
 	s.mu.Unlock()

@@ -51,14 +51,15 @@ func TestAStatementBindsOnlyWhatItChanges(t *testing.T) {
 		statement string
 		binds     int64
 	}{
-		{"create materialized view shop.a as select who, sum(cents) s from orders group by 1", 1},
-		{"create materialized view shop.b as select *, array[s] l, to_jsonb(s) j from shop.a, (values (1.5)) v(n)", 1},
-		{"create materialized view shop.c as select page, count(*) from clicks group by 1", 1},
-		{"create materialized view shop.d as select x.page, y.count from shop.c x join shop.c y using (page)", 1},
+		// The running job checks a new query before it ends its term, and the start binds it again.
+		{"create materialized view shop.a as select who, sum(cents) s from orders group by 1", 2},
+		{"create materialized view shop.b as select *, array[s] l, to_jsonb(s) j from shop.a, (values (1.5)) v(n)", 2},
+		{"create materialized view shop.c as select page, count(*) from clicks group by 1", 2},
+		{"create materialized view shop.d as select x.page, y.count from shop.c x join shop.c y using (page)", 2},
 		{"create index on shop.b (who)", 0},
 		{"drop materialized view shop.d", 0},
-		// The view and its reader are each bound in their old and in their new revision.
-		{"create or replace materialized view shop.a as select who, max(cents) s from orders group by 1", 4},
+		// The view and its reader are each bound in their old and in their new revision. The check binds only the view.
+		{"create or replace materialized view shop.a as select who, max(cents) s from orders group by 1", 6},
 	} {
 		if binds := workcount.BoundStatements.Measure(func() { c.do(step.statement) }); binds != step.binds {
 			t.Errorf("%s has bound %d statements, want %d", step.statement, binds, step.binds)

@@ -1,0 +1,45 @@
+package mirrors
+
+import (
+	"testing"
+
+	"github.com/sabot-stream/sabot/internal/testutil/servertest"
+)
+
+// testUnusedChanges migrates a database right before statements that depend on the migration.
+func testUnusedChanges(t *testing.T, server *servertest.Postgres) {
+	r := newTwins(t, server, "")
+	r.start()
+	defer r.job.Kill()
+	r.create("select sum(abs(cents)) from orders")
+	r.connectServer()
+	term := func() uint64 {
+		manifest, _, err := r.store().Read(r.Ctx)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return uint64(manifest.Term)
+	}
+	first := term()
+
+	r.from.Exec("create table notes (id int primary key); insert into notes values (1)")
+	r.send("create view meters.narrow as select * from notes")
+	r.from.Exec("alter table notes add body text default 'new'")
+	r.send("create view meters.wide as select * from notes")
+	r.from.Exec("create function twice(int) returns int return 2 * $1")
+	r.send("create view meters.doubled as select twice(count::int) from meters.script")
+	r.expect("select * from meters.narrow, meters.wide", "1,1,new")
+	r.expect("table meters.doubled", "4")
+	r.from.Exec("create view unused as select id from notes")
+	r.expectError("create materialized view meters.typo as select cnts from orders", "cnts")
+	r.expect("select viewname from pg_views where schemaname = 'public'", "unused")
+	if now := term(); now != first {
+		t.Errorf("changes that no result uses have ended %d terms", now-first)
+	}
+
+	// The next start agrees with the amended plan, and captures the new table.
+	r.send("create materialized view meters.kept as table meters.wide")
+	r.from.Exec("update notes set body = 'newer'")
+	r.expect("set max_staleness = 0; table meters.kept", "1,newer")
+	r.awaitEqual()
+}
