@@ -12,8 +12,11 @@ import (
 const (
 	rateWindow   = time.Minute
 	leastWindow  = 15 * time.Second // rates over a shorter time are too inaccurate
+	briefWindow  = 5 * time.Second  // replaces leastWindow for a job that keeps restarting
 	StaleAfter   = 5 * time.Second  // age from which a measurement is not used
 	firstRestart = 10 * time.Second // assumed rescale downtime until one is measured
+	// maxInterruptions is the number of restarts in a row, each within leastWindow, that no rollout explains.
+	maxInterruptions = 20
 	// leastBusy is the total utilization below which the processing rate is too noisy to use.
 	leastBusy = 0.05
 	// working is a utilization of one lane that checkpoints and polling do not explain.
@@ -64,6 +67,8 @@ type Tracker struct {
 	since   time.Time     // of the last change of workers or outage of a source
 	commits []Sample      // the first sample after each recent commit of these workers
 	gain    gainCheck
+
+	interruptions int // windows that have ended early, since the last one that has reached leastWindow
 }
 
 // minute holds the highest number wanted in one minute.
@@ -210,18 +215,31 @@ func slide(window []Sample, s Sample) []Sample {
 // The window starts over whenever a sample cannot be compared with the previous one.
 func (t *Tracker) add(s Sample) bool {
 	if s.Moving || s.Stale {
-		t.samples = t.samples[:0]
+		t.endWindow()
 		return false
 	}
 	if n := len(t.samples); n > 0 {
 		last := t.samples[n-1]
 		hasRecovered := last.Partial && !s.Partial
 		if s.At.Sub(last.At) > StaleAfter || s.Workers != last.Workers || s.Basis != last.Basis || hasRecovered {
-			t.samples = t.samples[:0]
+			t.endWindow()
 		}
 	}
 	t.samples = slide(t.samples, s)
-	return s.At.Sub(t.samples[0].At) >= leastWindow
+	length := s.At.Sub(t.samples[0].At)
+	if length >= leastWindow {
+		t.interruptions = 0
+		return true
+	}
+	// The workers may be crashing because they are too few, so a rough rate is better than none.
+	return t.interruptions >= maxInterruptions && length >= briefWindow
+}
+
+func (t *Tracker) endWindow() {
+	if n := len(t.samples); n > 0 && t.samples[n-1].At.Sub(t.samples[0].At) >= briefWindow {
+		t.interruptions++
+	}
+	t.samples = t.samples[:0]
 }
 
 // rates holds the averages of the window.

@@ -178,3 +178,21 @@ func TestTrackerKeepsLimits(t *testing.T) {
 		}
 	}
 }
+
+// A job that restarts every 12 seconds never yields a full measurement.
+func TestAdviceRisesWhileAWorkerKeepsCrashing(t *testing.T) {
+	tr, rows := NewTracker(Limits{}), int64(0)
+	feed(tr, noon, 100, &rows, 1000, 2)
+	for i := range 600 {
+		s := Sample{At: noon.Add(time.Duration(100+i) * time.Second), Lag: int64(6000 * i), Busy: 2, Peak: 1,
+			Partitions: 48, Workers: 2, Moving: i%12 < 2}
+		if !s.Moving {
+			rows += 2000
+		}
+		s.Rows = rows
+		got := tr.Observe(s).Workers
+		if isEarly := i < 200; (isEarly && got != 2) || (i > 300 && got != 4) {
+			t.Fatalf("after %d seconds, the advice is %d; want 2 during what may be a rollout, and then 4", i, got)
+		}
+	}
+}
