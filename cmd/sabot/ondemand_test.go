@@ -110,6 +110,7 @@ func TestInitFindsMaterializedViews(t *testing.T) {
 		create view latest as table reports.days;
 		create materialized view reports.best as select max(day) as day, max(sum) as sum from latest;
 		create materialized view sample as select cents from orders where random() < 0.5;
+		create materialized view constant as select 1 as one;
 		create materialized view counted as select count(*) from sample;
 		create materialized view "a
 		select 1 / 0;" as select looped();
@@ -118,10 +119,18 @@ func TestInitFindsMaterializedViews(t *testing.T) {
 	t.Chdir(t.TempDir())
 	const repair = "alter table public.orders replica identity full"
 	says(t, 0, []string{"init", "--from", db.URL, "shop"}, "Views can read 0 tables. ", repair,
-		"2 of the database's 6 materialized views", "public.sample: ", "public.counted: ",
+		"3 of the database's 7 materialized views", "public.sample: ", "public.counted: ",
 		"reports.days, once you have prepared public.orders reports.best, once",
 		"it is written in PL/pgSQL", `public.stolen: it would read public.orders for the role "mallory"`)
 	db.Exec(repair)
+	says(t, 0, []string{"init", "--from", db.URL, "prepared"})
+	// Each transaction may copy a table again, but the views that lack a key must not fail the others.
+	for job, want := range map[string]int{"shop": 2, "prepared": 1} {
+		text, err := os.ReadFile(job + "/views.sql")
+		if err != nil || strings.Count(string(text), "\nBEGIN;") != want {
+			t.Errorf("the views of %s must be in %d transactions: %v\n%s", job, want, err, text)
+		}
+	}
 	t.Chdir("shop")
 	for _, command := range []string{"run job.sql --until-idle", "sql -f views.sql", "run job.sql --until-idle"} {
 		says(t, 0, strings.Fields(command))

@@ -44,6 +44,19 @@ func (s *Survey) UsableViews() []*View {
 	return slices.DeleteFunc(slices.Clone(s.Views), func(v *View) bool { return v.Problem != "" })
 }
 
+// Transactions divides the UsableViews into those that a job should build together. A view that reads more
+// columns than the earlier transactions makes the job copy its table again, so there are at most two. The second
+// has the views that fail until their tables are prepared, because they must not fail the others.
+func (s *Survey) Transactions() (all [][]*View) {
+	for _, isKeyless := range []bool{false, true} {
+		views := slices.DeleteFunc(s.UsableViews(), func(v *View) bool { return (v.Keyless != "") != isKeyless })
+		if len(views) > 0 {
+			all = append(all, views)
+		}
+	}
+	return all
+}
+
 // FindViews sets Views, and adds the schemas of views to Patterns. It compiles the statements as a job
 // would once its database has been prepared, but reads no rows. The names are as for Database.
 func (s *Survey) FindViews(ctx context.Context, job, name string) error {
