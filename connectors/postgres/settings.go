@@ -85,9 +85,10 @@ func isSetInURL(c *pgx.ConnConfig, name string) bool {
 }
 
 // pinSourceSession pins the path, and turns off the timeouts that some versions would refuse as startup
-// parameters. It returns the run of the server.
+// parameters. It returns the run of the server. Reading pg_settings would cost more than all the rest.
 const pinSourceSession = `set search_path = ` + strictPath + `;
-select set_config(name, '0', false) from pg_settings where name in ('transaction_timeout', 'idle_session_timeout');
+select set_config(name, '0', false) from unnest(array['transaction_timeout', 'idle_session_timeout']) name
+	where current_setting(name, true) is not null;
 select ` + startedAt
 
 // noticeDisconnects makes a statement end, and release its locks, once its connection is closed. Otherwise
