@@ -192,8 +192,9 @@ func (e clientEdit) withRequests(outline *plan.Plan, a Attempt, intent Intent, l
 			refusal, _ = errors.AsType[*plan.Refusal](err)
 		}
 		if len(e.applied) > 0 {
-			// A refusal may depend on an earlier request, which the compiler may yet refuse.
-			isDependent := refusal != nil || len(change.Touched) == 0 || overlap(e.touched, change.Touched)
+			// A refusal or a lack of effect may stem from an earlier change, which the compiler may yet refuse.
+			hasNoEffect := refusal != nil || len(change.Touched) == 0
+			isDependent := (hasNoEffect && len(e.touched) > 0) || overlap(e.touched, change.Touched)
 			if a.oneRequest || change.Renames || isDependent || r.AllowStateLoss != e.applied[0].AllowStateLoss {
 				e.deferred = true
 				break

@@ -41,8 +41,8 @@ func (x *execution) storeOf(job string) *checkpoint.Store {
 	return &checkpoint.Store{Bucket: x.db.opt.Bucket, Paths: checkpoint.NewPaths(job), Clock: clock.Real()}
 }
 
-// try applies an edit to a commit of its job, as the job would. If earlier requests are pending, only the job can
-// decide, so try returns no error. It reports whether the change is certain.
+// try applies an edit to a commit of its job, as the job would. If a pending request may change the job,
+// only the job can decide, so try returns no error. It reports whether the change is certain.
 func (x *execution) try(ctx context.Context, job storedJob, e *jobEdit) (_ clientview.Change, isCertain bool, _ error) {
 	change, refusal := job.apply(e)
 	if refusal == nil && len(change.Touched) > 0 {
@@ -52,10 +52,20 @@ func (x *execution) try(ctx context.Context, job storedJob, e *jobEdit) (_ clien
 	if err != nil {
 		return change, false, x.requestsFailed(ctx, e.job, err)
 	}
-	if len(request.Clients.Pending(requests, job.manifest)) > 0 {
+	if slices.ContainsFunc(request.Clients.Pending(requests, job.manifest), job.mayBeChangedBy) {
 		return clientview.Change{Awaited: change.Awaited, Replaced: change.Replaced}, false, nil
 	}
 	return change, true, refusal
+}
+
+// mayBeChangedBy reports whether a pending request may have an effect. If one without effect counted too, a single
+// changed model would turn each later statement of a dbt run into a request, which would do the same to the next.
+func (j storedJob) mayBeChangedBy(r request.Request) bool {
+	if r.Cancel != "" {
+		return true
+	}
+	change, err := clientview.Apply(clientview.Job{Stored: j.plan, Manifest: j.manifest, Script: j.plan.Script}, r)
+	return err != nil || len(change.Touched) > 0
 }
 
 // requestsFailed returns the error for a failure to read or write the requests of a job.

@@ -419,3 +419,19 @@ func TestAViewThatDoesNotFitItsSourceIsSetAside(t *testing.T) {
 	s.start()
 	c.want("table shop.total; table shop.a", "60 x")
 }
+
+// In a dbt run, most models are unchanged. If each became a request, it would make a request of the next.
+func TestOnlyAPendingChangeMakesARequestOfAStatementWithoutEffect(t *testing.T) {
+	const harmless = "drop materialized view if exists shop.nothing"
+	s := newShop(t, takesViews)
+	s.mustRunOnce()
+	c := s.connect()
+	c.do("reset max_staleness")
+	for pending, want := range map[string]int{harmless: 1, "create materialized view nothing as select 1 as n": 2} {
+		s.put(statements(1, pending))
+		printed := c.try(harmless)
+		if requests, err := request.Clients.Read(t.Context(), s.store); err != nil || len(requests) != want {
+			t.Errorf("after %q, there are %d requests, want %d: %v %s", pending, len(requests), want, err, printed)
+		}
+	}
+}
