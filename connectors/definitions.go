@@ -23,10 +23,19 @@ type Settings struct {
 type Definer interface {
 	// Definitions lists them without side effects, and without running any of their code. It must
 	// not wait for the lock of a table. It may reuse the entries of an earlier listing.
-	Definitions(ctx context.Context, req TablesRequest, earlier []Definition) (Defaults, []Definition, error)
+	Definitions(ctx context.Context, req TablesRequest, earlier []Definition) (Definitions, error)
 	// IsCurrent reports whether some listed definitions are unchanged, and some tables have no other columns
 	// than the given ones. It runs for each fresh read, so it must cost far less than a listing.
 	IsCurrent(ctx context.Context, listed []Definition, columns map[TableName][]string) (bool, error)
+}
+
+// Definitions is the result of Definer.Definitions.
+type Definitions struct {
+	Defaults Defaults
+	All      []Definition
+	// IsPartial means that the text of some definition is missing or out of date for now, as while a migration
+	// locks its tables. The next listing may then differ even if the catalog has not changed.
+	IsPartial bool
 }
 
 // Defaults holds the settings and privileges under which a database evaluates its definitions.

@@ -28,6 +28,21 @@ type Database interface {
 	Mirrored(MirroredTable) CaptureSource
 }
 
+// Versioned is a Database that can prove cheaply that another listing would have the same result.
+type Versioned interface {
+	// CatalogVersion returns a version that reflects every change that was committed before the call. The
+	// argument is an earlier result, or zero. The result is zero if the server cannot tell.
+	CatalogVersion(ctx context.Context, earlier CatalogVersion) (CatalogVersion, error)
+}
+
+// CatalogVersion identifies a state of a database's catalog. Its fields can only be compared for equality. They
+// may change without a reason, and may return to an earlier value if an object is created and dropped again.
+type CatalogVersion struct {
+	Tables      string // covers Database.Tables, except for the estimates, and for the checks of the server
+	Definitions string // covers Definer.Definitions and Configurable.Settings
+	Activity    string // for the database's own use, to find the next version faster
+}
+
 // RowID is the int64 column that the source of a mirror adds to a table without a key, and declares as its
 // key. The source numbers the rows itself, so the values mean nothing to the server.
 const RowID = "_row_id"

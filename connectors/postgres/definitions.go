@@ -29,14 +29,14 @@ const (
 
 // Definitions implements connectors.Definer.
 func (d Database) Definitions(ctx context.Context, req connectors.TablesRequest, earlier []connectors.Definition) (
-	connectors.Defaults, []connectors.Definition, error) {
+	connectors.Definitions, error) {
 	return d.definitions(ctx, definitionLister{matches: req.Matches, isBuiltIn: req.IsBuiltIn}, earlier)
 }
 
 // DefinitionsOnceGranted returns the definitions that a job could use if its user had all privileges. It serves
 // to plan a job whose user has yet to get them.
 func (d Database) DefinitionsOnceGranted(ctx context.Context, req connectors.TablesRequest) (
-	connectors.Defaults, []connectors.Definition, error) {
+	connectors.Definitions, error) {
 	return d.definitions(ctx, definitionLister{matches: req.Matches, isBuiltIn: req.IsBuiltIn, assumesGrants: true}, nil)
 }
 
@@ -86,23 +86,23 @@ func haveSameVersions(ctx context.Context, db *pgx.Conn, listed []connectors.Def
 }
 
 func (d Database) definitions(ctx context.Context, l definitionLister, earlier []connectors.Definition) (
-	connectors.Defaults, []connectors.Definition, error) {
+	connectors.Definitions, error) {
 	server := d.source(connectors.MirroredTable{}).database()
 	server.readsSettings = true
 	db, err := server.connect(ctx)
 	if err != nil {
-		return connectors.Defaults{}, nil, err
+		return connectors.Definitions{}, err
 	}
 	defer release(db)
 	l.db = db
 	// Concurrent DDL can fail these queries with any code.
 	definitions, err := l.list(ctx, earlier)
 	if err != nil {
-		return connectors.Defaults{}, nil, retry("list the views, functions and types: %v", err)
+		return connectors.Definitions{}, retry("list the views, functions and types: %v", err)
 	}
 	rivals, err := l.listRivals(ctx, definitions)
 	if err != nil {
-		return connectors.Defaults{}, nil, retry("list the operators and casts: %v", err)
+		return connectors.Definitions{}, retry("list the operators and casts: %v", err)
 	}
 	defaults, err := l.defaults(ctx, definitions)
 	if err == nil {
@@ -112,9 +112,9 @@ func (d Database) definitions(ctx context.Context, l definitionLister, earlier [
 		defaults.UserSchemas, err = l.userSchemas(ctx, definitions)
 	}
 	if err != nil {
-		return connectors.Defaults{}, nil, retry("read the settings and privileges: %v", err)
+		return connectors.Definitions{}, retry("read the settings and privileges: %v", err)
 	}
-	return defaults, append(definitions, rivals...), nil
+	return connectors.Definitions{Defaults: defaults, All: append(definitions, rivals...), IsPartial: l.isPartial}, nil
 }
 
 // definitionLister makes one listing.
@@ -126,6 +126,7 @@ type definitionLister struct {
 	mirrored      []int64   // the result of mirroredRelations
 	deadline      time.Time // for deparsing
 	incarnation   string
+	isPartial     bool // as in connectors.Definitions
 }
 
 // idOf returns connectors.Definition.ID. Each catalog has its own OIDs.
@@ -349,6 +350,7 @@ func (l *definitionLister) update(ctx context.Context, objects []listedDefinitio
 	kinds, oids := keysOf(objects)
 	versions, err := queryJSON[string](ctx, l.db, versionsQuery, kinds, oids)
 	if l.isRefusal(err) {
+		l.isPartial = true
 		return nil
 	} else if err != nil {
 		return err
@@ -426,13 +428,18 @@ func (l *definitionLister) mirroredRelations(ctx context.Context) (oids []int64,
 // deparse adds the text of some objects to known. It bisects them to skip any that the server refuses.
 func (l *definitionLister) deparse(ctx context.Context, objects []listedDefinition,
 	known map[string]connectors.Definition) error {
-	if len(objects) == 0 || wall.Now().After(l.deadline) {
+	if len(objects) == 0 {
+		return nil
+	}
+	if wall.Now().After(l.deadline) {
+		l.isPartial = true
 		return nil
 	}
 	kinds, oids := keysOf(objects)
 	rows, err := queryJSON[deparsed](ctx, l.db, deparseQuery, kinds, oids, maxDefinitionBytes)
 	if l.isRefusal(err) {
 		if len(objects) == 1 {
+			l.isPartial = true
 			return nil
 		}
 		if err := l.deparse(ctx, objects[:len(objects)/2], known); err != nil {

@@ -57,6 +57,7 @@
 //
 //	list the tables, and say why one cannot be read                   mirror.go
 //	list the views, functions and types as text                       definitions.go
+//	prove that neither listing has changed                            catalogversion.go
 //	add tables to the publication, and remove them                    members.go
 //	remove a table in the very migration that drops its key           guard.go
 //	number the rows of a table without a key                          tracking.go

@@ -88,7 +88,11 @@ func (d Database) Tables(ctx context.Context, req connectors.TablesRequest) ([]c
 
 func (d Database) tables(ctx context.Context, req connectors.TablesRequest) ([]connectors.ListedTable, error) {
 	common := d.source(connectors.MirroredTable{Mirror: req.Mirror}).inJob(req.Env)
-	db, err := common.database().connect(ctx)
+	server := common.database()
+	// A commit is visible a moment before other sessions drop their cached privileges. With those, a listing
+	// could be older than the CatalogVersion under which the engine keeps it.
+	server.isExclusive = true
+	db, err := server.connect(ctx)
 	if err != nil {
 		return nil, err
 	}

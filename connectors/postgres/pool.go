@@ -19,8 +19,8 @@ import (
 
 // A new backend must load the catalog, which costs the server more than most of our queries. So the
 // connections of a process come from one pool for each database and kind of connection. The exceptions
-// are replication connections, those that diagnose a failed connection, and those that keep state in their
-// session; see database.isExclusive.
+// are replication connections, those for a listing or for the diagnosis of a failed connection, and those that
+// keep state in their session; see database.isExclusive.
 const (
 	// maxIdleTime covers the calls of one start, and leaves an idle job without pooled connections.
 	maxIdleTime = 2 * time.Second

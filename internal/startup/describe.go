@@ -274,7 +274,7 @@ func (d *inputDescriber) ask(ctx context.Context, n *plan.Node, req connectors.D
 	if isEdit && n.Mirror != nil && isListedAsKnown(n.Mirror.Listing, req.Known) {
 		return req.Known.Schema, []connectors.Split{{ID: req.Known.Splits[0].ID}}, nil
 	}
-	return n.Impl.(connectors.Source).Describe(ctx, req)
+	return d.env.describeSource(ctx, n, req)
 }
 
 // checkMigration fails if the columns in use of a captured table differ because it is another table,

@@ -48,6 +48,7 @@ type Env struct {
 	shown     sync.Map                  // the messages that noticeOnce has shown
 	clients   connectors.SharedClients  // for split discovery
 	rehearsed map[string][]mirror.Table // by mirror; see RehearseMirror
+	listings  sync.Map                  // by mirror; see listings
 	turns     sync.Map                  // by mirror; see turnsOf
 	types     planner.TypeCache
 }

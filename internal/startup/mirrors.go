@@ -29,7 +29,8 @@ type mirrorPlanner struct {
 	was    *plan.Plan   // the plan to continue from; empty if there is none
 	// claims lists the tables of each mirror that has been planned. Any other mirror still claims its tables in was.
 	claims      map[string][]plan.MirrorTable
-	unreachable []string // the mirrors that keep their earlier listing
+	unreachable []string                 // the mirrors that keep their earlier listing
+	listers     map[string]*mirrorLister // by mirror
 }
 
 // plannedMirror is a catalog node with the tables of the next plan.
@@ -42,10 +43,19 @@ type plannedMirror struct {
 
 func newMirrorPlanner(env *Env, intent Intent, last *pb.Manifest, was *plan.Plan) *mirrorPlanner {
 	p := &mirrorPlanner{env: env, intent: intent, last: last, was: was, claims: map[string][]plan.MirrorTable{}}
+	p.listers = map[string]*mirrorLister{}
 	for name, tables := range env.rehearsed {
 		p.claims[name] = mirror.Describe(name, tables).Tables
 	}
 	return p
+}
+
+// listerOf returns the lister of a mirror. Its first call reads the version of the database's catalog.
+func (p *mirrorPlanner) listerOf(ctx context.Context, m *mirror.Mirror) (_ *mirrorLister, err error) {
+	if p.listers[m.Name] == nil {
+		p.listers[m.Name], err = newMirrorLister(ctx, p.env, m)
+	}
+	return p.listers[m.Name], err
 }
 
 // takenFrom returns mirror.Facts.Taken for a mirror.
@@ -117,9 +127,13 @@ func (p *mirrorPlanner) describe(ctx context.Context, m *mirror.Mirror, tables [
 		maps.Copy(now.Exclusions, was.Exclusions) // The earlier listing lacks these objects.
 		return now, nil
 	}
-	defaults, listed, err := definer.Definitions(ctx, p.request(m), earlier)
-	now.Defaults = defaults
-	now.Definitions, now.Exclusions = m.Admit(listed, was.Exclusions)
+	lister, err := p.listerOf(ctx, m)
+	if err != nil {
+		return now, err
+	}
+	listed, err := lister.listDefinitions(ctx, definer, p.request(m), earlier)
+	now.Defaults = listed.Defaults
+	now.Definitions, now.Exclusions = m.Admit(listed.All, was.Exclusions)
 	return now, err
 }
 
@@ -137,7 +151,11 @@ func (p *mirrorPlanner) settingsOf(ctx context.Context, m *mirror.Mirror) (conne
 	case slices.Contains(p.unreachable, m.Name):
 		return p.was.MirrorOf(m.Name).Settings, nil
 	}
-	return db.Settings(ctx)
+	lister, err := p.listerOf(ctx, m)
+	if err != nil {
+		return connectors.Settings{}, err
+	}
+	return lister.readSettings(ctx, db)
 }
 
 func listedDefinitions(m plan.Mirror) (all []connectors.Definition) {
@@ -215,7 +233,11 @@ func (p *mirrorPlanner) plan(ctx context.Context, m *mirror.Mirror) ([]mirror.Ta
 // list returns the tables of a mirror. It omits the tables of strangers, unless the committed plan has them.
 func (p *mirrorPlanner) list(ctx context.Context, m *mirror.Mirror) ([]connectors.ListedTable, error) {
 	req, was := p.request(m), p.was.MirrorOf(m.Name)
-	all, err := m.From.Tables(ctx, req)
+	lister, err := p.listerOf(ctx, m)
+	if err != nil {
+		return nil, err
+	}
+	all, err := lister.listTables(ctx, req)
 	var listed []connectors.ListedTable
 	for _, t := range all {
 		if t.OfStranger {

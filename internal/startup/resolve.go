@@ -46,7 +46,7 @@ func resolve(ctx context.Context, env *Env, intent Intent, facts *Facts) error {
 		return err
 	}
 	mirrors := facts.mirrors
-	d := &describer{ctx: ctx, was: &plan.Plan{}, mirrors: mirrors, bytes: map[string]int64{}}
+	d := &describer{ctx: ctx, env: env, was: &plan.Plan{}, mirrors: mirrors, bytes: map[string]int64{}}
 	d.isAmending = intent.amending != nil
 	if hasProgress(last) && !intent.StartOver {
 		d.old, d.was = last, facts.Stored
@@ -150,6 +150,7 @@ func explainRenames(job Job, d describer, mirrors []plan.Mirror, err error) erro
 // describer describes the inputs of deferred parts.
 type describer struct {
 	ctx context.Context
+	env *Env
 	req connectors.DescribeRequest
 	old *pb.Manifest // nil in a new run
 	was *plan.Plan
@@ -215,7 +216,7 @@ func (d *describer) describe(n *plan.Node) (schema *arrow.Schema, err error) {
 			req.Known = knownOf(d.old, n.Name)
 		}
 		var splits []connectors.Split
-		if schema, splits, err = n.Impl.(connectors.Source).Describe(d.ctx, req); err == nil {
+		if schema, splits, err = d.env.describeSource(d.ctx, n, req); err == nil {
 			d.bytes[n.Name] = 0
 			for _, s := range splits {
 				d.bytes[n.Name] += s.Bytes

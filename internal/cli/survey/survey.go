@@ -126,7 +126,9 @@ func Database(ctx context.Context, url, job, name string) (*Survey, error) {
 	}
 	if pg, ok := db.(postgres.Database); ok {
 		req.IsBuiltIn = binder.IsBuiltIn
-		s.Defaults, s.definitions, err = pg.DefinitionsOnceGranted(ctx, req)
+		var found connectors.Definitions
+		found, err = pg.DefinitionsOnceGranted(ctx, req)
+		s.Defaults, s.definitions = found.Defaults, found.All
 	}
 	return s, err
 }

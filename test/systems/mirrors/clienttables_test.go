@@ -238,3 +238,34 @@ func TestAnEditDoesNotConnectForEachTable(t *testing.T) {
 		t.Errorf("the edit has made %d connections beside %d tables", n, tables)
 	}
 }
+
+func TestAnEditListsOnlyAChangedDatabase(t *testing.T) {
+	postgres := servertest.StartPostgres(t)
+	db := postgres.Database(t)
+	t.Parallel()
+	t.Cleanup(db.DropSlots)
+	db.Exec("create table t (id int primary key); insert into t values (1)",
+		"alter database "+db.Name+" set log_statement = 'all'")
+	r := newOnDemandRig(t, fmt.Sprintf("connector = 'postgres', url = '%s', create = true", db.URL))
+	r.more = "set client_views = true; create materialized view script as select sum(id) from t;"
+	r.run()
+	job := r.background(run.Run)
+	r.await(func() string { return mismatch(r.ask("set max_staleness = 0; table meters.script"), "1") }, job)
+	listings := func() int { // The queries for the tables and for the definitions both have this condition.
+		return strings.Count(postgres.Log(), "nspname <> 'information_schema'")
+	}
+	// The first two listings prove a version. Writes to tables do not change it.
+	r.send("create materialized view meters.first as select min(id) from t")
+	db.Exec("insert into t values (2)")
+	before := listings()
+	r.send("create materialized view meters.second as select max(id) from t")
+	if now := listings(); before == 0 || now != before {
+		t.Errorf("the job had sent %d queries to list its database, and %d after an edit", before, now)
+	}
+
+	db.Exec("create table u as select 3 as id; alter table u add primary key (id)",
+		"create function twice(int) returns int immutable return 2 * $1")
+	r.send("create materialized view meters.third as select twice(id) from u")
+	r.expect("table meters.third", "6")
+	job.Kill()
+}

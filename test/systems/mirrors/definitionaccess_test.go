@@ -194,10 +194,11 @@ func testLimitsOfDefinitions(t *testing.T, server *servertest.Postgres) {
 	var listed []connectors.Definition
 	list := func() string {
 		req := connectors.TablesRequest{Matches: func(connectors.TableName) bool { return true }}
-		var err error
-		if _, listed, err = (postgres.Database{URL: db.URL}).Definitions(t.Context(), req, listed); err != nil {
+		found, err := (postgres.Database{URL: db.URL}).Definitions(t.Context(), req, listed)
+		if err != nil {
 			t.Fatal(err)
 		}
+		listed = found.All
 		return fmt.Sprintf("%#v", listed[20:])
 	}
 	before := list()

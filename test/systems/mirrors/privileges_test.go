@@ -84,14 +84,14 @@ func testDefinitionsOfStrangers(t *testing.T, server *servertest.Postgres) {
 	list := func() (names, all string) {
 		req := connectors.TablesRequest{Matches: func(n connectors.TableName) bool { return n.Table != "unmatched" }}
 		req.IsBuiltIn = func(function string) bool { return function == "month" }
-		defaults, listed, err := (postgres.Database{URL: db.URL}).Definitions(t.Context(), req, nil)
+		listed, err := (postgres.Database{URL: db.URL}).Definitions(t.Context(), req, nil)
 		if err != nil {
 			t.Fatal(err)
 		}
-		for _, d := range listed {
+		for _, d := range listed.All {
 			names += d.Name + " "
 		}
-		return names, fmt.Sprintf("%#v", []any{defaults, listed})
+		return names, fmt.Sprintf("%#v", listed)
 	}
 	names, before := list()
 	if want := "half quarter is_even even quarters deployed "; names != want {
