@@ -28,23 +28,35 @@ type activityMark struct {
 func (s *logStream) hasNewProbe() bool { return s.probes.Pending() > s.probe.id }
 
 // beginProbe finds the end for the latest probe. The caller must verify the tables afterwards.
-func (s *logStream) beginProbe(ctx context.Context) (lsn, error) {
+func (s *logStream) beginProbe(ctx context.Context) (activityMark, error) {
 	id := s.probes.Begin()
 	end, snapshot, err := s.endOfCommits(ctx)
 	if err == nil {
 		s.probe = streamProbe{id: id, activityMark: activityMark{end, snapshot}}
 	}
-	return end, err
+	return s.probe.activityMark, err
+}
+
+// readActivity returns the current mark, whose end is that of endOfLog.
+func (f *feed) readActivity(ctx context.Context) (mark activityMark, _ error) {
+	var end int64
+	err := f.queries.QueryRow(ctx, `select (case when pg_is_in_recovery() then pg_last_wal_replay_lsn()
+		else pg_current_wal_flush_lsn() end - '0/0')::bigint, txid_current_snapshot()::text`).Scan(&end, &mark.snapshot)
+	if err != nil {
+		return mark, fmt.Errorf("find the end of the log: %w", err)
+	}
+	mark.end = lsn(end)
+	return mark, nil
 }
 
 // verifyForProbe begins a probe between two periodic verifications. The log does not show that a
 // table has left its publication, say, so without a verification a stale view would pass for fresh.
 func (s *logStream) verifyForProbe(ctx context.Context) error {
-	end, err := s.beginProbe(ctx)
-	if err != nil || s.probe.activityMark == s.verifiedMark {
+	mark, err := s.beginProbe(ctx)
+	if err != nil || mark == s.verifiedMark {
 		return err
 	}
-	return s.verifyUpTo(ctx, max(end, s.verified))
+	return s.verifyUpTo(ctx, max(mark.end, s.verified), mark)
 }
 
 // passesProbe reports whether the stream has just passed the end of its probe, between two

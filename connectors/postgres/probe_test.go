@@ -58,7 +58,7 @@ func TestProbing(t *testing.T) {
 	}
 }
 
-func TestIdleProbesSkipTheCatalog(t *testing.T) {
+func TestIdleReaderSkipsTheCatalog(t *testing.T) {
 	t.Parallel()
 	server := servertest.StartPostgres(t) // Other tests would move the log of a shared one.
 	db := server.Database(t)
@@ -92,6 +92,18 @@ func TestIdleProbesSkipTheCatalog(t *testing.T) {
 			t.Fatal(err)
 		}
 		return statements == 1
+	})
+	count := func(phrase string) int { return strings.Count(server.Log(), phrase) }
+	const ofEnd, ofCatalog = "::bigint, txid_current_snapshot()", "with recursive wanted"
+	ends, catalogs := count(ofEnd), count(ofCatalog)
+	tier.Wait(t, "a periodic verification that only asks for the end of the log", func() bool {
+		if _, err := r.Read(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		if now := count(ofCatalog); now != catalogs {
+			ends, catalogs = count(ofEnd), now
+		}
+		return count(ofEnd) > ends+1 // The next one proves that it has ended.
 	})
 	db.Exec("drop table t")
 	if _, err := probe(); err == nil {

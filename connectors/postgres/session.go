@@ -153,11 +153,6 @@ func parseTimelines(file, current string) (timelines []timeline, err error) {
 // endOfLog returns the LSN up to which the server can send its log. A standby decodes only what it has
 // replayed.
 func (f *feed) endOfLog(ctx context.Context) (lsn, error) {
-	var end int64
-	err := f.queries.QueryRow(ctx, `select (case when pg_is_in_recovery() then pg_last_wal_replay_lsn()
-		else pg_current_wal_flush_lsn() end - '0/0')::bigint`).Scan(&end)
-	if err != nil {
-		return 0, fmt.Errorf("find the end of the log: %w", err)
-	}
-	return lsn(end), nil
+	mark, err := f.readActivity(ctx)
+	return mark.end, err
 }

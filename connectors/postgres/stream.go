@@ -62,7 +62,7 @@ type logStream struct {
 	due                bool // the decoded rows have lingered long enough
 	verifyAt, statusAt time.Time
 	probe              streamProbe
-	verifiedMark       activityMark // of the last probe before a verification
+	verifiedMark       activityMark // as of just before the last verification
 
 	// verifiedTime is the server's time just before the log ended at verified. It is 0 once it has
 	// been delivered as a heartbeat, or if no table needs one.
@@ -291,16 +291,16 @@ func (s *logStream) verifyAll(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	findEnd := s.endOfLog
+	findMark := s.readActivity
 	if s.hasNewProbe() {
-		findEnd = s.beginProbe
+		findMark = s.beginProbe
 	}
-	end, err := findEnd(ctx)
+	mark, err := findMark(ctx)
 	if err != nil {
 		return err
 	}
 	began := wall.Now()
-	if err := s.verifyUpTo(ctx, end); err != nil {
+	if err := s.verifyUpTo(ctx, mark.end, mark); err != nil {
 		return err
 	}
 	// With thousands of tables, the verifications must not keep the server busy.
@@ -309,15 +309,15 @@ func (s *logStream) verifyAll(ctx context.Context) error {
 	return nil
 }
 
-// verifyUpTo verifies the tables that follow the log, which has been seen to end at end.
-func (s *logStream) verifyUpTo(ctx context.Context, end lsn) error {
-	if err := s.verify(ctx, s.queries, s.followingTables()); err != nil {
-		return err
+// verifyUpTo verifies the tables that follow the log, which has been seen to end at end. It does not
+// read the catalog if the server has been idle since the previous verification.
+func (s *logStream) verifyUpTo(ctx context.Context, end lsn, mark activityMark) error {
+	if mark != s.verifiedMark {
+		if err := s.verify(ctx, s.queries, s.followingTables()); err != nil {
+			return err
+		}
 	}
-	s.verified = end
-	if s.probe.id != 0 {
-		s.verifiedMark = s.probe.activityMark
-	}
+	s.verified, s.verifiedMark = end, mark
 	s.publishEnd(end)
 	return nil
 }
