@@ -12,7 +12,7 @@ func (s *Store) Ranges() []rowkey.Range { return s.o.Ranges }
 // CollectKeys panics with a *StorageError if segments cannot be read.
 func (o *Ordered) CollectKeys(lo, hi uint64, to *Table) (end uint64) {
 	o.seal()
-	return o.runs.collectKeys(lo, hi, false, to)
+	return o.runs.collectKeys(lo, hi, to)
 }
 
 // Slice is like Runs.Slice. It visits each row once, regardless of its count.

@@ -70,7 +70,9 @@
 //
 // A lane of a later stage can read a table of runs, through the table's Export and an Import of its
 // own. It copies the lists of runs, and gets the table as of two barriers, and the changes between
-// these.
+// these. It reads resident and paged tables alike: the stored rows of a step's keys are one more run.
+// Only a key that spans many blocks is read in fetched ranges. If the keys of a batch are ordered by
+// hash, its steps make a single pass over the segments.
 //
 // # Memtables
 //

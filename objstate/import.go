@@ -1,6 +1,7 @@
 package objstate
 
 import (
+	"bytes"
 	"cmp"
 	"iter"
 	"slices"
@@ -17,7 +18,7 @@ import (
 //	Changes   segments that the next snapshot has spilled | runs of the next snapshot
 //	New       both
 //
-// It holds no rows of its own, apart from the ranges that it has fetched of a paged table.
+// An Import shares the runs of the owners. It holds only the rows that it has recently read from a paged table.
 type Import struct {
 	Old, Changes, New *View
 
@@ -35,14 +36,6 @@ type Import struct {
 func (s *Store) Import(spec Spec, owners []*Export, committed func() Version) *Import {
 	x := &Import{s: s, owners: owners, changed: make([]uint64, len(owners))}
 	names := [3]string{spec.Name, spec.Name + " (changes)", spec.Name + " (new)"}
-	for i := range x.views {
-		spec.Name = names[i]
-		r := s.newRuns(spec)
-		r.begun = true // only the owner may load the table
-		r.h.activate()
-		x.views[i] = &View{r: r}
-		s.manage((*viewPart)(r))
-	}
 	type versionID struct {
 		committed any
 		opened    int
@@ -58,6 +51,14 @@ func (s *Store) Import(spec Spec, owners []*Export, committed func() Version) *I
 			}
 			return slices.Concat(v.Of(names[0]), x.step)
 		}}
+	}
+	for i := range x.views {
+		spec.Name = names[i]
+		r := s.newRuns(spec)
+		r.begun = true // only the owner may load the table
+		r.h.activate()
+		x.views[i] = &View{r: r}
+		s.manage((*viewPart)(r))
 	}
 	return x
 }
@@ -138,8 +139,12 @@ func (x *Import) Close() {
 	x.Old, x.Changes, x.New = nil, nil, nil
 }
 
-// Steps divides the rows of a batch into selections whose keys can be read together within the memory budget.
-// As in Ordered.Steps, their size adapts to the rows that the previous one has fetched.
+// Steps divides the rows of a batch into consecutive selections whose keys can be read together within the
+// memory budget. As in Ordered.Steps, their size adapts to the rows that the previous one has fetched. The
+// cursors of a step are invalid after it.
+//
+// If the table is paged, the rows should be ordered by hash. The steps then make one pass over the segments.
+// In any other order, each step may read all blocks.
 func (x *Import) Steps(rows []int32) iter.Seq[[]int32] {
 	weight := func() (rows int64) {
 		for _, v := range x.views {
@@ -149,7 +154,8 @@ func (x *Import) Steps(rows []int32) iter.Seq[[]int32] {
 	}
 	return func(yield func([]int32) bool) {
 		budget := x.s.RowBudget()
-		step := budget / rowsPerBlock
+		step := min(budget/rowsPerBlock, stepRows)
+		defer x.endSteps()
 		for len(rows) > 0 {
 			if x.New.r.resident {
 				step = min(stepKeys, budget)
@@ -163,8 +169,16 @@ func (x *Import) Steps(rows []int32) iter.Seq[[]int32] {
 					x.s.stats.Evicted += int64(v.r.forgetFetched())
 				}
 			}
-			rows, step = rows[n:], min(4*n, budget/(1+(weight()-before)/n))
+			fit := n * min(budget, stepRows) / max(n, weight()-before)
+			rows, step = rows[n:], min(4*n, fit)
 		}
+	}
+}
+
+// endSteps frees the stored rows of the last step, for which no table accounts.
+func (x *Import) endSteps() {
+	for _, v := range x.views {
+		v.dropHits()
 	}
 }
 
@@ -185,61 +199,82 @@ type prefetched struct {
 	isComplete bool
 }
 
-// Keys returns the distinct keys whose hash32 lies in [lo,end). It chooses end, at most hi, so that the work is
-// bounded. The keys include those whose rows have been deleted, or cancel out.
+// Keys returns the distinct keys whose hash32 lies in [lo,end), ordered by hash32. It chooses end, at most hi, so
+// that the work is bounded. The keys include those whose rows have been deleted, or cancel out.
 func (v *View) Keys(lo, hi uint64) (end uint64, hashes []uint64, keys rowkey.Column) {
-	found := NewTable(nil)
-	end = v.r.collectKeys(lo, hi, true, found)
-	hashes, keys = found.AppendKeys(nil, rowkey.Column{})
+	end, all := v.r.keysFrom(lo, hi, true)
+	allHashes := rowkey.Hash(all, nil)
+	probes := make([]probe, len(allHashes))
+	for i, hash := range allHashes {
+		probes[i] = probeOf(hash, uint32(i))
+	}
+	sortProbes(probes)
+	hashes = make([]uint64, 0, len(probes))
+	keys = rowkey.Column{Bytes: make([]byte, 0, len(all.Bytes)), Offsets: make([]int32, 1, 1+len(probes))}
+	for p := range distinctProbes(probes, all) {
+		hashes = append(hashes, allHashes[p.id()])
+		keys.Bytes = append(keys.Bytes, all.At(int(p.id()))...)
+		keys.Offsets = append(keys.Offsets, int32(len(keys.Bytes)))
+	}
 	return end, hashes, keys
+}
+
+// distinctProbes yields the first probe of each key. The probes must be sorted, and their ids must index keys.
+func distinctProbes(probes []probe, keys rowkey.Column) iter.Seq[probe] {
+	return func(yield func(probe) bool) {
+		var seen []probe // the different keys that have the current hash32
+		for _, p := range probes {
+			if len(seen) > 0 && seen[0].hash() != p.hash() {
+				seen = seen[:0]
+			}
+			isSameKey := func(q probe) bool { return bytes.Equal(keys.At(int(p.id())), keys.At(int(q.id()))) }
+			if slices.ContainsFunc(seen, isSameKey) {
+				continue
+			}
+			seen = append(seen, p)
+			if !yield(p) {
+				return
+			}
+		}
+	}
 }
 
 // Prefetch must precede Rows for some rows of a batch, and replaces the previous call. It reads their keys
 // together. isWhole declares that the caller will read all rows of these keys, and not only the first.
+//
+// A paged table is read like a resident one: as in KeyRows.Read, the stored rows of the step are one more run.
+// In both, a key with too many rows is left to a cursor.
 func (v *View) Prefetch(hashes []uint64, keys rowkey.Column, rows []int32, isWhole bool) {
 	r := v.r
-	clear(v.hits)
-	v.hashes, v.keys, v.hits = hashes, keys, v.hits[:0]
+	v.dropHits()
+	if len(rows) == 0 {
+		return
+	}
+	v.hashes, v.keys = hashes, keys
 	if len(v.windows) < len(hashes) {
 		v.windows = make([]prefetched, len(hashes))
 	}
-	for _, row := range rows {
-		v.windows[row] = prefetched{}
-	}
-	switch {
-	case len(rows) == 0:
-		// There is nothing to read.
-	case r.resident:
-		v.readTogether(rows, isWhole)
-	case isWhole:
-		r.fetchAround(len(rows), v.targets(rows), max(1, r.longestReach()/len(rows)))
-	default:
-		r.fetchAround(len(rows), v.targets(rows), 1)
-	}
-}
-
-func (v *View) keyOf(row int32) streamKey { return streamKey{v.hashes[row], v.keys.At(int(row))} }
-
-func (v *View) targets(rows []int32) func(i int) (streamKey, target) {
-	return func(i int) (streamKey, target) { return v.keyOf(rows[i]), target{} }
-}
-
-// readTogether is Prefetch for a resident table.
-func (v *View) readTogether(rows []int32, isWhole bool) {
 	probes := make([]probe, len(rows))
 	for i, row := range rows {
-		probes[i] = probeOf(v.hashes[row], uint32(row))
+		v.windows[row] = prefetched{}
+		probes[i] = probeOf(hashes[row], uint32(row))
 	}
-	step := newStepRead(probes, smallKey, int(min(stepRows, v.r.h.s.RowBudget())))
+	step := newStepRead(probes, smallKey, int(min(stepRows, r.h.s.RowBudget())))
 	defer step.close()
 	step.columns = 1
+	reach := 1
 	if isWhole {
-		step.most, step.columns = stepRows, len(v.r.Cols)
+		step.most, step.columns = stepRows, len(r.Cols)
+		reach = max(1, r.longestReach()/len(rows))
 	}
-	v.r.newestFirst(0, step.add)
+	if r.resident {
+		r.newestFirst(0, step.add)
+	} else {
+		v.addPaged(step, probes, reach)
+	}
 	var last []segment.Position
-	keyOf := func(row uint32) []byte { return v.keys.At(int(row)) }
-	step.each(v.r, probes, keyOf, func(row uint32, found []segment.Position) {
+	keyOf := func(row uint32) []byte { return keys.At(int(row)) }
+	step.each(r, probes, keyOf, func(row uint32, found []segment.Position) {
 		// Rows with the same key share their hits.
 		if len(found) > 0 && (len(last) == 0 || &last[0] != &found[0]) {
 			for _, p := range found {
@@ -249,6 +284,126 @@ func (v *View) readTogether(rows []int32, isWhole bool) {
 		}
 		v.windows[row] = prefetched{int32(len(v.hits) - len(found)), int32(len(v.hits)), true}
 	})
+}
+
+// dropHits releases the batch and the blocks of the last Prefetch.
+func (v *View) dropHits() {
+	clear(v.hits)
+	v.hashes, v.keys, v.hits = nil, rowkey.Column{}, v.hits[:0]
+}
+
+func (v *View) keyOf(row int32) streamKey { return streamKey{v.hashes[row], v.keys.At(int(row))} }
+
+// addPaged adds the runs of a paged table to a step: those in memory, and then the stored rows of its keys.
+func (v *View) addPaged(step *stepRead, probes []probe, reach int) {
+	r, budget := v.r, int64(step.budget)
+	if r.cached.weight > budget {
+		r.h.s.stats.Evicted += int64(r.cached.drop())
+	}
+	lookups := v.chooseLookups(step, probes, reach)
+	var stored run
+	if len(lookups) > 0 {
+		stored = r.lookup(lookups)
+	}
+	snapshot := r.h.p.committed
+	r.newestFirst(snapshot, step.add)
+
+	// The remaining rows are bounded by Steps and by the cache. Leaving a key out now would only read it twice.
+	step.most, step.budget = maxRows, maxRows
+	for x := range r.cached.rows.newestFirst {
+		step.add(x)
+	}
+	step.add(&stored)
+	r.weight += max(int64(step.versions), stored.weight())
+
+	// If a key has too many versions in memory, its cursor needs the stored rows too.
+	size, weight := stored.bytes, stored.weight()
+	for i := range lookups {
+		if key := &lookups[i]; step.isLeftOut(rowkey.Hash32(key.Hash)) {
+			r.remember(key.Key, fetchedRange{rows: &stored, snapshot: snapshot}, size)
+			r.recent += weight
+			size, weight = 0, 0 // the keys share the run
+		}
+	}
+	// A large step is part of a pass, which reads each key once and would only flush the cache.
+	if len(r.flights) == 0 && max(int64(len(lookups)), stored.weight()) <= budget/4 {
+		r.cached.add(lookups, stored, r.bottomRules())
+	}
+}
+
+// chooseLookups returns the keys of a step whose stored rows must be read as a whole. If a key has more than about
+// reach blocks in a level, it leaves the key out of the step instead, and fetches the first range for its cursor.
+func (v *View) chooseLookups(step *stepRead, probes []probe, reach int) []LookupKey {
+	r := v.r
+	lookups := make([]LookupKey, 0, len(step.hashes))
+	var large []streamKey
+	var levels levelList
+	for p := range distinctProbes(probes, v.keys) {
+		key := v.keyOf(int32(p.id()))
+		if r.cached.has(key) {
+			continue
+		}
+		lookup := LookupKey{Hash: key.hash, Key: key.key}
+		if !r.h.p.SingleRow {
+			if levels == nil { // a step of cached keys opens no segments
+				levels = r.h.currentLevels()
+			}
+			if window, _ := levels.window(&lookup, target{}, reach); window != (span{}) {
+				step.leaveOut(p.hash())
+				large = append(large, key)
+				continue
+			}
+		}
+		lookups = append(lookups, lookup)
+	}
+	r.fetchAround(len(large), func(i int) (streamKey, target) { return large[i], target{} }, reach)
+	return lookups
+}
+
+// keyCache holds all stored rows of the keys that recent steps of a View have read, so that a popular key does
+// not cost a block in each step. Unlike a fetchedRange, it records no snapshot, so it must be empty while the
+// View has runs in flight.
+type keyCache struct {
+	keys   *Table // includes the keys without rows; nil if there are none
+	rows   spine
+	weight int64 // as for fetches.recent; a key counts as at least one row
+}
+
+func (c *keyCache) has(key streamKey) bool {
+	return c.keys != nil && c.keys.lookup(key.hash, key.key) != NoSlot
+}
+
+// add records the result of a lookup. The cache must have none of its keys.
+func (c *keyCache) add(lookups []LookupKey, stored run, rules mergeRules) {
+	if len(lookups) == 0 {
+		return
+	}
+	if c.keys == nil {
+		c.keys = newTable(nil)
+	}
+	for i := range lookups {
+		c.keys.insert(lookups[i].Hash, lookups[i].Key)
+	}
+	c.weight += max(int64(len(lookups)), stored.weight())
+	c.rows.push(stored.clone()) // a merge consumes its inputs
+	c.rows.work(rules, maxRows)
+}
+
+// drop empties the cache, and returns the number of its keys.
+func (c *keyCache) drop() (keys int) {
+	if c.keys != nil {
+		keys = c.keys.size()
+	}
+	*c = keyCache{}
+	return keys
+}
+
+func (c *keyCache) bytes() int64 {
+	if c.keys == nil {
+		return 0
+	}
+	_, held := c.rows.size()
+	return held + c.keys.usage().allocated
 }
 
 // Rows returns a cursor at the first row of the key that a row of the last Prefetch has.
@@ -320,7 +475,8 @@ type viewPart Runs
 func (*viewPart) onCommit(uint64) {}
 
 func (p *viewPart) memory() usage {
-	return p.log.usage().add(usage{allocated: p.fetchedBytes, live: p.fetchedBytes})
+	held := p.fetchedBytes + p.cached.bytes()
+	return p.log.usage().add(usage{allocated: held, live: held})
 }
 
 func (p *viewPart) shrink(int64) (slots int) { return p.forgetFetched() }

@@ -28,7 +28,7 @@ func (s *KeyScan) Next(n int) (slots []uint32) {
 			return nil
 		}
 		r, found := &s.ranges[0], NewTable(nil)
-		r.Lo = s.t.runs.collectKeys(r.Lo, r.Hi, false, found)
+		r.Lo = s.t.runs.collectKeys(r.Lo, r.Hi, found)
 		if r.Empty() {
 			s.ranges = s.ranges[1:]
 		}

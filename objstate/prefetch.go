@@ -75,8 +75,14 @@ func (p *Prefetch) AddOrdered(o *Ordered) {
 	}
 }
 
-// AddView adds a version of an imported table, in which each row reads its key.
-func (p *Prefetch) AddView(v *View) { p.ordered = append(p.ordered, v.r) }
+// AddImport adds an open Import, in which each row reads its key. isOld declares that only Old is read.
+func (p *Prefetch) AddImport(x *Import, isOld bool) {
+	v := x.Old
+	if !isOld && len(x.step) > 0 { // otherwise all versions read the same segments
+		v = x.New
+	}
+	p.ordered = append(p.ordered, v.r)
+}
 
 // AddWindows adds windows. A row with the time t updates the windows that end in (t, lastEnd(t)].
 func (p *Prefetch) AddWindows(w *Windows, lastEnd func(t base.Time) base.Time) {
@@ -304,7 +310,7 @@ func (b *blockPlan) misses(key *LookupKey, ends Period) bool {
 	case b.rows != nil:
 		return !b.rows.runs.hasInMemory(rowkey.Hash32(key.Hash))
 	case b.runs != nil:
-		return b.runs.fetched[string(key.Key)] == nil
+		return b.runs.fetched[string(key.Key)] == nil && !b.runs.cached.has(streamKey{key.Hash, key.Key})
 	case ends.Hi <= ends.Lo || ends.Hi-1 <= b.windows.closed(b.windows.watermark):
 		return false // the row is late
 	}

@@ -21,6 +21,8 @@ type fetches struct {
 	recent, last, largest int64
 	weight                int64 // like recent, but never reset
 
+	cached keyCache // only a View fills it
+
 	loading *spine // the result of loadAll, while that runs
 }
 
@@ -103,9 +105,9 @@ func (f *fetches) remember(key []byte, x fetchedRange, bytes int64) {
 	k.ranges = slices.Replace(k.ranges, from, to, pieces...)
 }
 
-// forgetFetched drops all fetched ranges, and returns the number of their keys.
+// forgetFetched drops all rows that have been fetched, and returns the number of their keys.
 func (f *fetches) forgetFetched() (keys int) {
-	keys = len(f.fetched)
+	keys = len(f.fetched) + f.cached.drop()
 	f.fetched, f.fetchedBytes, f.staleBytes = nil, 0, 0
 	f.recent, f.last, f.largest = 0, 0, 0
 	return keys
@@ -203,6 +205,9 @@ func mergeWindows(windows []keyWindow) []keyWindow {
 // budgetedWidth is the number of bytes beyond which a row counts as several in the row budget.
 const budgetedWidth = 256
 
+// weight returns how many rows a run counts as in the row budget.
+func (r *run) weight() int64 { return max(int64(r.rows), r.bytes/budgetedWidth) }
+
 // fetch reads disjoint windows, which were chosen from the levels that are open.
 func (r *Runs) fetch(windows []keyWindow) {
 	// The bloom filters have ruled out some keys. That holds only for the open version, which the first
@@ -225,7 +230,7 @@ func (r *Runs) fetch(windows []keyWindow) {
 		for _, w := range chunk {
 			r.remember(w.key, fetchedRange{w.span, &rows, r.h.p.committed}, rows.bytes/int64(len(chunk)))
 		}
-		r.last += max(int64(rows.rows), rows.bytes/budgetedWidth)
+		r.last += rows.weight()
 	}
 	r.recent += r.last
 	r.weight += r.last

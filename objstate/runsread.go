@@ -166,6 +166,18 @@ func sortProbes(probes []probe) {
 
 func (s *stepRead) close() { returnMerger(s.Merger) }
 
+// leaveOut excludes one of the step's hashes from its result.
+func (s *stepRead) leaveOut(hash uint32) {
+	index, _ := slices.BinarySearch(s.hashes, hash)
+	s.leftOut[index] = true
+}
+
+// isLeftOut reports whether the result lacks one of the step's hashes.
+func (s *stepRead) isLeftOut(hash uint32) bool {
+	index, _ := slices.BinarySearch(s.hashes, hash)
+	return s.leftOut[index]
+}
+
 // add merges the rows that a run has for the keys. Runs must be added from the newest to the oldest.
 func (s *stepRead) add(x *run) {
 	const group = 64

@@ -186,13 +186,23 @@ func (r *Runs) eachKey(lo, hi uint64, passes func(b *block, i int) bool, yield f
 	})
 }
 
-// collectKeys implements Ordered.CollectKeys. If withDeleted is set, a tombstone counts as a row.
-func (r *Runs) collectKeys(lo, hi uint64, withDeleted bool, to *Table) (end uint64) {
+// collectKeys implements Ordered.CollectKeys.
+func (r *Runs) collectKeys(lo, hi uint64, to *Table) (end uint64) {
+	end, keys := r.keysFrom(lo, hi, false)
+	if n := keys.Len(); n > 0 {
+		to.Slots(rowkey.Hash(keys, nil), keys, r.h.s.identity(n), nil)
+	}
+	return end
+}
+
+// keysFrom returns the keys whose hash32 lies in [lo,end), where end is at most hi. They are in no order, and may
+// repeat. If withDeleted is set, a tombstone counts as a row.
+func (r *Runs) keysFrom(lo, hi uint64, withDeleted bool) (end uint64, keys rowkey.Column) {
 	r.begin()
 	r.seal()
 	rows, _ := r.size()
 	end = r.h.s.sliceEnd(lo, hi, rows)
-	keys := rowkey.Column{Offsets: []int32{0}}
+	keys = rowkey.Column{Offsets: []int32{0}}
 	if !r.resident {
 		end, keys = r.h.storedKeys(lo, end, withDeleted)
 	}
@@ -201,10 +211,7 @@ func (r *Runs) collectKeys(lo, hi uint64, withDeleted bool, to *Table) (end uint
 		keys.Bytes = append(keys.Bytes, key...)
 		keys.Offsets = append(keys.Offsets, int32(len(keys.Bytes)))
 	})
-	if n := keys.Len(); n > 0 {
-		to.Slots(rowkey.Hash(keys, nil), keys, r.h.s.identity(n), nil)
-	}
-	return end
+	return end, keys
 }
 
 // storedKeys returns the distinct keys that the segments have in [lo,end), where end is at most hi.

@@ -245,5 +245,5 @@ func (x *index) appendRow(out *batch.Builder, at int, row int32, stored objstate
 	return invalid, x.AppendTo(out, at, stored, keyBytes)
 }
 
-// AddReads implements operator.KeyReader. All versions read the same committed segments.
-func (x *index) AddReads(_ int, p *objstate.Prefetch) { p.AddView(x.table.Old().Old) }
+// AddReads implements operator.KeyReader.
+func (x *index) AddReads(_ int, p *objstate.Prefetch) { p.AddImport(x.table.Old(), false) }

@@ -223,6 +223,9 @@ func (r *referrers) Batch(_ int, b *batch.Batch, out operator.Collector) error {
 	return r.answer(b, oldRows, true, out)
 }
 
+// AddReads implements operator.KeyReader.
+func (r *referrers) AddReads(_ int, p *objstate.Prefetch) { p.AddImport(r.table.Old(), true) }
+
 // FactsKind begins a delta join. Its first input is an import of the facts, whose columns plan.Node.Project it
 // emits: their changes at each barrier, and before that the kept rows of the keys on its other inputs.
 type FactsKind struct{ operator.Stateless }

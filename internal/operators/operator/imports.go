@@ -36,7 +36,7 @@ type StoredRows interface {
 type ImportedTable interface {
 	// Describe returns the arguments of Exportable.Exported for the operator's columns.
 	Describe(columns []string) (rows StoredRows, isSingleRow bool, err error)
-	// Old returns the versions of the table, of which only Old may be used. It does not wait.
+	// Old returns the versions of the table, of which only Old may be read. It does not wait.
 	Old() *objstate.Import
 	// Step waits until the owner has passed the next barrier, and returns all versions. They are valid until the
 	// lane passes that barrier. Each call counts as progress of the snapshot, so long work must repeat it.
