@@ -47,13 +47,18 @@ func Compact(b *Batch) *Batch {
 	if b.Sel == nil {
 		return b
 	}
+	return Permute(b, b.Sel)
+}
+
+// Permute is like Compact for the given rows of b, which may be in any order. It consumes b.
+func Permute(b *Batch, rows []int32) *Batch {
 	defer b.Release()
 	cols := make([]arrow.Array, len(b.Cols))
 	for i, c := range b.Cols {
-		cols[i] = Take(c, b.Sel)
+		cols[i] = Take(c, rows)
 	}
-	d := New(b.Schema, cols, len(b.Sel), nil)
-	d.Rows = b.Rows.Take(b.Sel)
+	d := New(b.Schema, cols, len(rows), nil)
+	d.Rows = b.Rows.Take(rows)
 	return d
 }
 

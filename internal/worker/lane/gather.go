@@ -32,7 +32,7 @@ type gatherer struct {
 const (
 	// stepRows bounds the work that waits for a barrier, at half of a full queue.
 	stepRows = 1 << 15
-	// largeStepRows replaces it while the job is behind.
+	// largeStepRows replaces it while the job is behind, and in the paged lanes of a delta join.
 	largeStepRows = 1 << 17
 	// pieceRows is the size of the batches into which a step is cut, so that each fits into the CPU cache.
 	pieceRows = 1 << 13
@@ -113,6 +113,9 @@ func (g *gatherer) stepRows() int {
 	switch {
 	case g.set.largeSteps.Load() && (g.hasRuns || g.lane.isPaged):
 		return largeStepRows
+	case g.lane.isPaged && len(g.lane.importers) > 0:
+		// Its rows are sent at a barrier, so small steps could not get them done ahead of it.
+		return largeStepRows
 	case g.lane.isPaged:
 		return stepRows
 	}
@@ -155,7 +158,7 @@ func (g *gatherer) flush() error {
 			continue
 		}
 		g.waiting[input] = nil
-		pieces := [][]*batch.Batch{parts} // feedPaged cuts this where the cache requires it
+		pieces := [][]*batch.Batch{parts} // feedPaged sorts this, and cuts it where the cache requires it
 		if !wasPaged {
 			pieces = cutByHash(parts)
 		}

@@ -31,7 +31,7 @@ type lane struct {
 	states    []*operatorState   // keyed stages only
 	exports   []*exportedTable   // that later stages read
 	importers []*node            // the operators that read tables of earlier stages
-	isPaged   bool               // the last step has read tables in a remote bucket; the gatherer resets it
+	isPaged   bool               // the last step has read paged tables; the gatherer resets it
 	ranges    []rowkey.Range     // of the lane's partitions
 	held      *backlog           // shared by the lanes of the group
 	watermark base.Time          // watermark up to which the lane has processed its input

@@ -26,10 +26,15 @@ type prefetcher struct {
 // begin finds the tables that a batch on an input of n reads, and reports whether any of them is
 // paged.
 func (p *prefetcher) begin(n *node, in int, b *batch.Batch) (paged bool) {
-	if p.cache == nil || b.Len() == 0 || len(b.Hashes) == 0 {
+	if b.Len() == 0 || len(b.Hashes) == 0 {
 		return false
 	}
-	if p.cache.Load != nil && !p.opened[in] {
+	// A local bucket needs no downloads. A delta join still gains from a sorted pass, because one changed
+	// row of a dimension can make it read many rows that are spread over all blocks.
+	if p.cache == nil && n.imported == nil {
+		return false
+	}
+	if p.canLoad() && !p.opened[in] {
 		p.open(n, in)
 	}
 	p.tables.Reset()
@@ -42,6 +47,8 @@ func (p *prefetcher) begin(n *node, in int, b *batch.Batch) (paged bool) {
 	})
 	return p.tables.Begin()
 }
+
+func (p *prefetcher) canLoad() bool { return p.cache != nil && p.cache.Load != nil }
 
 // open loads, in one round of requests, the indexes and the small tables of all operators that the
 // rows of an input can reach within the lane.
@@ -72,7 +79,7 @@ func (p *prefetcher) open(first *node, in int) {
 // load fetches the blocks for as many rows of b as the cache has room for, and returns their
 // number. It also reports whether the cache lacked any. The rows must be ordered by hash.
 func (p *prefetcher) load(b *batch.Batch, rows []int32) (n int, missed bool) {
-	if p.cache.Load == nil {
+	if !p.canLoad() {
 		return len(rows), true
 	}
 	waiting := objstate.WaitingRows{Hashes: b.Hashes, Keys: b.Keys, Times: b.Times, Sel: rows}

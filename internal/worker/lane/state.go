@@ -1,12 +1,12 @@
 package lane
 
 import (
-	"cmp"
 	"slices"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/operators/operator"
+	"github.com/sabot-stream/sabot/internal/rows/rowkey"
 	"github.com/sabot-stream/sabot/internal/worker/compaction"
 	"github.com/sabot-stream/sabot/internal/worker/exchange"
 	"github.com/sabot-stream/sabot/internal/worker/pack"
@@ -70,15 +70,22 @@ func (s *operatorState) feed(in int, b *batch.Batch) error {
 	return s.feedSteps(in, b, selectedRows(b, s.LoadsEntries()), n)
 }
 
-// feedPaged is feed for rows whose state is in a remote bucket. Segments are sorted by hash, so in
-// that order the steps make a single pass over them, however little of them the cache holds.
+// feedPaged is feed for rows whose state is read from segments. These are sorted by hash, so in that
+// order the steps make a single pass over them, however little of them the cache holds.
 //
 // No operator depends on the order of rows with different keys, since these may be in different
 // lanes.
 func (s *operatorState) feedPaged(in int, b *batch.Batch) error {
+	rows := selectedRows(b, true)
+	// The reader of an index or an ordered table divides its batch into steps again, so the batch
+	// itself must be in that order. The results of such an operator often are already.
+	if !s.prefetcher.tables.LoadsOnlyKeys() && !slices.IsSorted(rows) {
+		b = batch.Permute(b, rows)
+		rows = selectedRows(b, false)
+	}
 	defer b.Release()
 	s.lane.isPaged = true
-	for rows := selectedRows(b, true); len(rows) > 0; {
+	for len(rows) > 0 {
 		fetched, missed := s.prefetcher.load(b, rows)
 		var err error
 		if n := s.Admit(fetched); n == b.Len() {
@@ -100,17 +107,20 @@ func (s *operatorState) feedPaged(in int, b *batch.Batch) error {
 	return nil
 }
 
-// selectedRows returns a copy of the selection of b. If it is ordered by hash, the rows of each key
+// selectedRows returns a copy of the selection of b. If it is ordered by hash32, the rows of each key
 // keep their order.
 func selectedRows(b *batch.Batch, byHash bool) []int32 {
-	rows := slices.Clone(b.Sel)
-	for i := len(rows); i < b.Len(); i++ {
-		rows = append(rows, int32(i))
+	rows := operator.Selected(b, make([]int32, b.Len()))
+	if !byHash {
+		return rows
 	}
-	if byHash {
-		slices.SortFunc(rows, func(i, j int32) int {
-			return cmp.Or(cmp.Compare(b.Hashes[i], b.Hashes[j]), cmp.Compare(i, j))
-		})
+	order := make([]uint64, len(rows))
+	for i, row := range rows {
+		order[i] = uint64(rowkey.Hash32(b.Hashes[row]))<<32 | uint64(row)
+	}
+	slices.Sort(order)
+	for i, x := range order {
+		rows[i] = int32(uint32(x))
 	}
 	return rows
 }
@@ -120,7 +130,7 @@ func (s *operatorState) feedSteps(in int, b *batch.Batch, rows []int32, n int) e
 	// If a key may be expensive to load, all its rows go into the same step.
 	byKey := s.LoadsEntries()
 	for ; len(rows) > 0; n = s.Admit(len(rows)) {
-		for byKey && n < len(rows) && b.Hashes[rows[n]] == b.Hashes[rows[n-1]] {
+		for byKey && n < len(rows) && rowkey.Hash32(b.Hashes[rows[n]]) == rowkey.Hash32(b.Hashes[rows[n-1]]) {
 			n++
 		}
 		slices.Sort(rows[:n])
