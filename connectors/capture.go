@@ -118,6 +118,10 @@ type CapturedTable struct {
 	// NeedsEveryChange is set if a result depends on more than the table's current rows. A new snapshot
 	// skips the unread changes, so the reader returns a ChangeError instead of taking one unasked.
 	NeedsEveryChange bool
+	// CopyPriority is higher for a table that a stream looks up than for that stream, whose rows would otherwise
+	// miss their matches or have to be stored. A reader copies the tables with a higher priority first. Among the
+	// others, it should begin with the smallest: a join is cheapest if its dimensions precede its facts.
+	CopyPriority int
 	// Clear asks the engine to retract the table's rows while it reads the log, and reports whether
 	// the copy may begin. Once a reader has delivered a position with TruncatingCopy, it should poll
 	// Clear, because the other tables would wait for the OpTruncate. Any goroutine may call it. It

@@ -23,6 +23,8 @@ const (
 	// chunks. Otherwise one connection might be left with most of the table.
 	chunksBeforeSkipping = 3
 	skippedChunks        = 5
+	// A table of up to this size cannot keep several connections busy, so it is copied alongside smaller ones.
+	smallTableBytes = 1 << 20
 )
 
 // advanceReads applies the rows that reads have returned, and starts further reads. It must be called between
@@ -43,7 +45,7 @@ func (f *feed) advanceReads(ctx context.Context) error {
 			}
 		}
 	}
-	// The tables take turns, so that a large one does not keep the others waiting.
+	// The tables that may be read take turns, so that none keeps the others waiting.
 	for range f.tables {
 		if f.links.free() <= 0 {
 			break
@@ -81,6 +83,7 @@ func (f *feed) startWave(ctx context.Context, t *table) error {
 	case t.at.Refresh != nil:
 		return f.startRefresh(ctx, t)
 	case t.at.Phase != copying: // there is nothing to read
+	case slices.ContainsFunc(f.tables, t.waitsFor):
 	case t.insertsOnly:
 		return f.startEvents(ctx, t)
 	case t.isScanned():
@@ -89,6 +92,20 @@ func (f *feed) startWave(ctx context.Context, t *table) error {
 		f.startChunks(ctx, t)
 	}
 	return nil
+}
+
+// waitsFor reports whether the copy of t must let that of another table end first. Tables of similar size are
+// copied together, because some can use only one connection.
+func (t *table) waitsFor(other *table) bool {
+	switch {
+	case other.CopyPriority > t.CopyPriority: // Even if it is locked, because lookups would miss its rows.
+		return other.at.Phase == waiting || other.at.Phase == copying
+	case other.CopyPriority < t.CopyPriority, other.at.Phase != copying:
+		return false
+	case other.trouble != (trouble{}), other.at.Restarts > 0: // Its copy may never end.
+		return false
+	}
+	return t.catalog.Bytes > max(smallTableBytes, 2*other.catalog.Bytes)
 }
 
 func (f *feed) beginCopy(ctx context.Context, t *table) error {

@@ -54,6 +54,36 @@ func TestCopiesAreLinear(t *testing.T) {
 	}
 }
 
+// A table waits for much smaller ones, and for those with a higher priority, but not for one that is locked.
+func TestCopyOrder(t *testing.T) {
+	onBoth(t, func(t *testing.T, db *session) {
+		for name, rows := range map[string]int{"large": 9000, "small": 300, "first": 9000, "locked": 300} {
+			db.Exec("create table "+name+" (id int primary key, note text)",
+				"insert into "+name+" select i, repeat('x', 200) from "+series(rows), "analyze table "+name)
+		}
+		f := follow(t, db, mysql.Source{}, "large", "small", "first", "locked")
+		f.maxRows = 50
+		large, small, first := f.table("large"), f.table("small"), f.table("first")
+		first.CopyPriority = 1
+		expectOrder := func(before *replica, rows int, after *replica) {
+			t.Helper()
+			must(t, f.readUntil("rows of "+after.Name, func() bool { return len(after.rows) > 0 }))
+			if len(before.rows) != rows {
+				t.Fatalf("the copy of %s has begun after %d of the %d rows of %s", after.Name, len(before.rows), rows,
+					before.Name)
+			}
+		}
+		other := db.Server.Session(t, db.Name)
+		other.Exec("lock tables locked write")
+		must(t, f.readUntil("rows of first", func() bool { return len(first.rows) > 0 }))
+		f.stop() // The order survives a restart.
+		expectOrder(first, 9000, small)
+		expectOrder(small, 300, large)
+		other.Exec("unlock tables")
+		f.expect()
+	})
+}
+
 // On MySQL, a delay in each commit leaves no moment at which a snapshot has an exact place in the log. The writers
 // keep inserting and deleting duplicates.
 func TestScanOfABusyTable(t *testing.T) {

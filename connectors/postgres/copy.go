@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
@@ -108,30 +109,79 @@ func (t *capture) wantsRows() bool {
 	return t.source.mirrors() || (!t.source.ChangesOnly && (!t.at.Resync || t.at.follows()))
 }
 
-// copyOrder keeps the tables of queries in the engine's order, and puts the destinations of a mirror
-// after them. A destination waits neither for a larger one, nor for one that keeps failing.
-func copyOrder(a, b *capture) int {
-	rank := func(t *capture) (class int, bytes int64) {
-		switch {
-		case !t.source.takesUpserts():
-			return 0, 0
-		case t.postponed.Err == nil && t.at.Repair != nil:
-			return 1, 0
-		case t.postponed.Err == nil:
-			return 1, t.catalog.Bytes
-		}
-		return 2, t.catalog.Bytes
+// copyClass puts the tables of queries before the destinations of a mirror. No destination waits for one
+// that keeps failing.
+func (t *capture) copyClass() int {
+	switch {
+	case !t.source.takesUpserts():
+		return 0
+	case t.postponed.Err == nil:
+		return 1
 	}
-	classA, bytesA := rank(a)
-	classB, bytesB := rank(b)
-	return cmp.Or(cmp.Compare(classA, classB), cmp.Compare(bytesA, bytesB))
+	return 2
+}
+
+// sortForCopy orders tables by class, then by the engine's priority, and then by size.
+func (f *feed) sortForCopy(ctx context.Context, tables []*capture) error {
+	if len(tables) < 2 {
+		return nil
+	}
+	bytes, err := f.estimateCopies(ctx, tables)
+	if err != nil {
+		return err
+	}
+	slices.SortStableFunc(tables, func(a, b *capture) int {
+		return cmp.Or(
+			cmp.Compare(a.copyClass(), b.copyClass()),
+			cmp.Compare(b.CopyPriority, a.CopyPriority),
+			cmp.Compare(bytes[a], bytes[b]))
+	})
+	return nil
+}
+
+// estimateCopies returns the approximate size of each table's copy.
+//
+// The catalog has no size for a table that has just been loaded, and not been analyzed yet. The cumulative
+// statistics count its rows. Unlike pg_relation_size, they need no lock, and so never wait for a migration.
+func (f *feed) estimateCopies(ctx context.Context, tables []*capture) (map[*capture]int64, error) {
+	const typicalRowBytes = 100
+	bytes, unknown := map[*capture]int64{}, map[uint32][]*capture{} // Several sources may read one table.
+	for _, t := range tables {
+		switch {
+		case t.at.Repair != nil: // It reads only some rows.
+		case t.catalog.Bytes > 0:
+			bytes[t] = t.catalog.Bytes
+		default:
+			unknown[t.catalog.OID] = append(unknown[t.catalog.OID], t)
+			for _, k := range t.catalog.Children {
+				unknown[k.OID] = append(unknown[k.OID], t)
+			}
+		}
+	}
+	if len(unknown) == 0 {
+		return bytes, nil
+	}
+	var oid uint32
+	var count int64
+	rows, _ := f.queries.Query(ctx, `select r, pg_stat_get_live_tuples(r) from unnest($1::oid[]) r`,
+		slices.Collect(maps.Keys(unknown))) // ForEachRow returns the error.
+	_, err := pgx.ForEachRow(rows, []any{&oid, &count}, func() error {
+		for _, t := range unknown[oid] {
+			bytes[t] += count * typicalRowBytes
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, fmt.Errorf("estimate the sizes of the tables: %w", err)
+	}
+	return bytes, nil
 }
 
 // copyTables copies the rest of some tables in the order of their keys, as the transaction of db
 // sees them. It returns errRestart if it ends early, with the rows so far delivered.
 func (f *feed) copyTables(ctx context.Context, db *pgx.Conn, tables []*capture, turn *copyTurn) error {
 	var wanted []*capture
-	for _, t := range slices.SortedStableFunc(slices.Values(tables), copyOrder) {
+	for _, t := range tables {
 		if t.wantsRows() {
 			wanted = append(wanted, t)
 		} else {
@@ -140,6 +190,9 @@ func (f *feed) copyTables(ctx context.Context, db *pgx.Conn, tables []*capture, 
 	}
 	if len(wanted) == 0 {
 		return nil
+	}
+	if err := f.sortForCopy(ctx, wanted); err != nil {
+		return err
 	}
 	t, err := f.copyRows(ctx, db, wanted, turn)
 	_, isTooLarge := errors.AsType[*connectors.TableError](err) // Another attempt would meet the same row.

@@ -329,6 +329,50 @@ func TestCopyWaitsForTheEngine(t *testing.T) {
 	m.expect()
 }
 
+// Small tables are copied first, also after a restart, unless the engine gives a larger one priority.
+func TestCopyOrder(t *testing.T) {
+	t.Parallel()
+	const key = " (id int primary key) "
+	m := newMirrorRig(t, server.Get(t),
+		"create table a"+key+"; insert into a select generate_series(1, 9000)",
+		"create table e"+key+"; insert into e select generate_series(1, 300); analyze a, e",
+		// These have never been analyzed.
+		"create table b"+key+"with (autovacuum_enabled = off); insert into b select generate_series(1, 9000)",
+		"create table c"+key+"partition by range (id)",
+		"create table c1 partition of c default with (autovacuum_enabled = off)",
+		"insert into c select generate_series(1, 6000); select pg_stat_force_next_flush()",
+		"create table d"+key+"; insert into d select generate_series(1, 12000); analyze d")
+	m.plan()
+	var queries []*replica
+	for _, name := range []string{"a", "b", "c", "d", "e", "e"} {
+		queries = append(queries, m.query(name, 1, false))
+	}
+	queries[3].CopyPriority = 1
+	m.tables = queries
+	m.open()
+	var order []string
+	hasBegun := map[*replica]bool{}
+	for hasRestarted := false; len(order) < len(queries); {
+		if _, err := m.step(); err != nil {
+			t.Fatal(err)
+		}
+		for _, r := range queries {
+			if len(r.rows) > 0 && !hasBegun[r] {
+				hasBegun[r] = true
+				order = append(order, r.name.Table)
+			}
+		}
+		if len(order) == 4 && !hasRestarted {
+			hasRestarted = true
+			m.stop()
+			m.open()
+		}
+	}
+	if got, want := strings.Join(order, " "), "d e e a c b"; got != want {
+		t.Errorf("the tables were copied in the order %s, want %s", got, want)
+	}
+}
+
 // leaveOneSlot takes all replication slots but the job's.
 const leaveOneSlot = `select pg_create_physical_replication_slot('filler' || i)
 	from generate_series(2, current_setting('max_replication_slots')::int) i`

@@ -7,6 +7,7 @@ import (
 	"io"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/internal/base/clock"
@@ -109,4 +110,30 @@ func firstWarning(t *testing.T, bucket objstore.Bucket, text string) (warning st
 	}
 	_ = sess.Run(ctx, "test", text, idleOutput{session.CSV(io.Discard)}) // the warning has canceled it
 	return warning
+}
+
+// Small tables are copied first, but a small stream must not overtake the table that it looks up.
+func TestLookupsWaitForTheCopyOfALargerTable(t *testing.T) {
+	tier.Integration(t)
+	w, bucket := sqlWorkspace(t, ""), mem.New()
+	db := servertest.StartPostgres(t).Database(t)
+	// The second view is added by an edit, and therefore has a hidden build.
+	for _, n := range []string{"1", "2"} {
+		db.Exec(strings.ReplaceAll(`create table clicks# (id int primary key); insert into clicks# values (1), (30000);
+			create table users# (id int primary key, name text);
+			insert into users# select generate_series(1, 30000), 'ann'; analyze`, "#", n))
+		options := fmt.Sprintf("connector = 'postgres', url = '%s', create = true", db.URL)
+		w.Text += strings.ReplaceAll(`create table clicks# with (`+options+`, table = 'clicks#', inserts_only = true);
+			create table users# with (`+options+`, table = 'users#');
+			create materialized view v# as select count(name) as n
+			from clicks# c left join users# for system_time as of proctime() u on u.id = c.id;`, "#", n)
+		// The rate lets checkpoints fall into the copy.
+		o := run.Options{Store: bucket, UntilIdle: true, Checkpoint: time.Millisecond, Rate: 20000}
+		if _, err := run.Run(t.Context(), w.Job(), o); err != nil {
+			t.Fatal(err)
+		}
+		if got, err := askOnce(t, bucket, "select n from j.v"+n); got != "n 2" {
+			t.Errorf("v%s has %q, with the error %v; want two matches", n, got, err)
+		}
+	}
 }

@@ -47,11 +47,15 @@ func (l *sourceLane) openLogs() error {
 	}
 	for _, name := range names {
 		c := &changeLog{splits: splits[name]}
-		l.gate.tablesFirst(c.splits)
+		// One read may return the end of a table and the beginning of its stream.
+		slices.SortStableFunc(c.splits, func(a, b *activeSplit) int {
+			return l.gate.copyPriority(b.in.name) - l.gate.copyPriority(a.in.name)
+		})
 		var tables []connectors.CapturedTable
 		for _, s := range c.splits {
 			s.state = l.newReaderState(s)
 			t := s.capturedTable()
+			t.CopyPriority = l.gate.copyPriority(s.in.name)
 			t.Clear = l.clearFunc(s)
 			s.bulk.bulkWindow = l.snapshots.bulk
 			if s.in.normalized() { // A plain copy defers no work to the barrier.

@@ -40,7 +40,7 @@ func (l *sourceLane) clearFunc(s *activeSplit) func() bool {
 	if !s.in.normalized() || s.in.spec.History != "" { // A history needs the time of the truncation.
 		return nil
 	}
-	// A stream that looks the table up must not overtake its copy; see gate.tablesFirst. The gate may
+	// A stream that looks the table up must not overtake its copy; see gate.copyPriority. The gate may
 	// also pause the log for a backfill of the table, which would wait for the retractions forever.
 	if l.gate.behind[s.in.name] != nil {
 		return nil

@@ -21,6 +21,7 @@ type gate struct {
 	manifest *atomic.Pointer[pb.Manifest] // the latest committed one
 	waits    map[string][]*plan.Node      // by origin of a stream: the origins of its tables
 	behind   map[string]*atomic.Int64     // by source of a table: the lanes in which it has not caught up
+	lookups  waitGraph                    // from the origin of a table to the streams that look it up
 	isLocal  bool                         // the group has all splits, and so need not wait for a commit
 
 	hasTransactions bool // some table has them, so barriers may be partial
@@ -29,6 +30,7 @@ type gate struct {
 func newGate(p *plan.Plan, manifest *atomic.Pointer[pb.Manifest], sourceLanes int) *gate {
 	g := &gate{manifest: manifest, waits: map[string][]*plan.Node{}, behind: map[string]*atomic.Int64{}}
 	g.isLocal = !checkpoint.Distributed(manifest.Load())
+	g.lookups = waitGraph{}
 	readers := waitGraph{}
 	for _, join := range p.Nodes {
 		if join.Kind == plan.KindBackfill && p.Nodes[join.Inputs[0]].Kind == plan.KindFacts {
@@ -45,6 +47,7 @@ func newGate(p *plan.Plan, manifest *atomic.Pointer[pb.Manifest], sourceLanes in
 				g.hasTransactions = g.hasTransactions || hasLog || table.Source.Capture != nil
 			}
 			for _, stream := range originsOf(p, join.Inputs[0]) {
+				g.lookups.add(table.Name, stream.Name)
 				if readers.add(g.readerOf(stream), g.readerOf(table)) {
 					g.waits[stream.Name] = append(g.waits[stream.Name], table)
 				}
@@ -124,16 +127,16 @@ func (g *gate) holds(origin string, sharesLog bool) bool {
 	})
 }
 
-// tablesFirst orders the splits of a change log. Their snapshots are taken in that order, which serves
-// as the gate for a stream in the same database as its table.
-func (g *gate) tablesFirst(splits []*activeSplit) {
-	rank := func(s *activeSplit) int {
-		if g.behind[s.in.name] != nil {
-			return 0
-		}
-		return 1
+// copyPriority returns the connectors.CapturedTable.CopyPriority of a source. A change log can only be paused
+// as a whole, so the order of its copies serves as the gate for a stream in the same database as its table.
+func (g *gate) copyPriority(source string) (priority int) {
+	if g.behind[source] == nil {
+		return 0
 	}
-	slices.SortStableFunc(splits, func(a, b *activeSplit) int { return rank(a) - rank(b) })
+	for _, stream := range g.lookups[source] { // It may be the table of another stream.
+		priority = max(priority, g.copyPriority(stream))
+	}
+	return priority + 1
 }
 
 // isPartial reports whether a split belongs to a table that streams look up, and is inside a
