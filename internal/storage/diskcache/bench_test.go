@@ -73,7 +73,7 @@ func BenchmarkOpen(b *testing.B) {
 	if err != nil {
 		b.Fatal(err)
 	}
-	all := len(c.slots.all)
+	all := c.slots.capacity
 	index := superblock(o.Bucket, c.PageSize())
 	for i := range all {
 		var enc [headerSize]byte

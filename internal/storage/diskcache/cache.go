@@ -109,7 +109,7 @@ func Open(dir string, o Options) (*Cache, error) {
 	c := &Cache{
 		opt:    o,
 		folder: f,
-		slots:  slots{all: make([]slot, fits), index: map[pageID]uint32{}, free: int(fits) - 1, hand: int(fits) - 1},
+		slots:  slots{capacity: int(fits), index: map[pageID]uint32{}, free: int(fits) - 1, hand: int(fits) - 1},
 	}
 	// Loading may truncate the files, which is safe only while the folder is locked.
 	if err := c.load(began); err != nil {
@@ -137,13 +137,13 @@ func (c *Cache) load(now time.Time) (err error) {
 		return err
 	}
 	// The budget may have shrunk since the previous process.
-	size, err := c.fit(c.pages, int64(len(c.slots.all))*int64(c.opt.PageSize))
+	size, err := c.fit(c.pages, int64(c.slots.capacity)*int64(c.opt.PageSize))
 	if err != nil {
 		return err
 	}
 	held := size
 	c.slots.high = int(held / int64(c.opt.PageSize))
-	size, err = c.fit(c.index, superSize+headerSize*int64(len(c.slots.all)))
+	size, err = c.fit(c.index, superSize+headerSize*int64(c.slots.capacity))
 	if err != nil {
 		return err
 	}
@@ -151,7 +151,7 @@ func (c *Cache) load(now time.Time) (err error) {
 	if n, _ := c.index.ReadAt(index, 0); int64(n) < size || !readable(index, c.opt.Bucket, c.opt.PageSize) {
 		return c.begin() // also if the index cannot be read
 	}
-	most := min(len(c.slots.all), int(size-superSize)/headerSize)
+	most := min(c.slots.capacity, int(size-superSize)/headerSize)
 	c.slots.index = make(map[pageID]uint32, most)
 	// Load every valid entry whose page lies within the pages file. Extending a partial page leaves
 	// its old entry on disk, so a page may appear twice. The longer copy wins.
@@ -161,7 +161,7 @@ func (c *Cache) load(now time.Time) (err error) {
 			continue
 		}
 		if was, twice := c.slots.find(h.id()); twice {
-			if c.slots.all[was].n >= h.n {
+			if c.slots.at(was).n >= h.n {
 				continue
 			}
 			c.slots.drop(was)
@@ -215,9 +215,9 @@ func (c *Cache) has(key string, page int64, n int, hit bool) bool {
 	defer c.mu.RUnlock()
 	i, ok := c.slots.find(h.id())
 	if ok && hit {
-		c.slots.all[i].hit.Store(true)
+		c.slots.at(i).hit.Store(true)
 	}
-	return ok && int(c.slots.all[i].n) >= n && !c.closed
+	return ok && int(c.slots.at(i).n) >= n && !c.closed
 }
 
 // Get copies the cached prefix of a page into dst and returns its length. It misses if dst is too
@@ -227,12 +227,12 @@ func (c *Cache) Get(key string, page int64, dst []byte) (n int, ok bool) {
 	id := h.id()
 	c.mu.RLock()
 	i, ok := c.slots.find(id)
-	if !ok || int(c.slots.all[i].n) > len(dst) || c.closed {
+	if !ok || int(c.slots.at(i).n) > len(dst) || c.closed {
 		c.mu.RUnlock()
 		c.misses.Add(1)
 		return 0, false
 	}
-	s := &c.slots.all[i]
+	s := c.slots.at(i)
 	s.pins.Add(1)
 	if !s.hit.Load() {
 		s.hit.Store(true)
@@ -259,10 +259,10 @@ func (c *Cache) dropCorrupt(i int, id pageID) {
 	c.misses.Add(1)
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if s := &c.slots.all[i]; s.id == id { // otherwise another caller has already dropped it
+	if s := c.slots.at(i); s.id == id { // otherwise another caller has already dropped it
 		c.slots.drop(i)
 	}
-	c.slots.all[i].pins.Add(-1)
+	c.slots.at(i).pins.Add(-1)
 }
 
 // Put caches a page or a prefix of it, on a best-effort basis. data must have 1 to PageSize bytes,
@@ -284,14 +284,14 @@ func (c *Cache) Put(key string, page int64, data []byte) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.slots.all[i].pins.Add(-1)
+	c.slots.at(i).pins.Add(-1)
 	if err != nil {
 		c.failed.Add(1)
 		c.noGrowthUntil = c.opt.Clock.Now().Add(growPause)
 		return
 	}
 	if was, ok := c.slots.find(h.id()); ok { // a concurrent Put, or a shorter prefix
-		if c.slots.all[was].n >= h.n {
+		if c.slots.at(was).n >= h.n {
 			return
 		}
 		c.slots.drop(was)
@@ -314,7 +314,7 @@ func (c *Cache) reserve(h *header) (i, cleared int) {
 	if h.n == 0 || int(h.n) > c.opt.PageSize || c.closed {
 		return -1, 0
 	}
-	if was, ok := c.slots.find(h.id()); ok && c.slots.all[was].n >= h.n {
+	if was, ok := c.slots.find(h.id()); ok && c.slots.at(was).n >= h.n {
 		return -1, 0
 	}
 	i, evicted := c.slots.take(c.noGrowthUntil.IsZero() || !c.opt.Clock.Now().Before(c.noGrowthUntil))
@@ -350,7 +350,7 @@ func (c *Cache) erase(i int) {
 	defer c.inFlight.Done()
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if s := &c.slots.all[i]; !s.used && s.pins.Load() == 0 {
+	if s := c.slots.at(i); !s.used && s.pins.Load() == 0 {
 		if _, err := c.index.WriteAt(make([]byte, headerSize), superSize+int64(i)*headerSize); err != nil {
 			c.failed.Add(1)
 		}
@@ -365,8 +365,8 @@ func (c *Cache) Clear() int {
 	if c.closed {
 		return 0
 	}
-	for i := range c.slots.all {
-		c.slots.drop(i)
+	for _, i := range c.slots.index {
+		c.slots.drop(int(i))
 	}
 	c.cleared++
 	if err := c.begin(); err != nil {

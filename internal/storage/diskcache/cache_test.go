@@ -65,6 +65,31 @@ func held(t *testing.T, c *Cache) (n int64) {
 	return n
 }
 
+func TestSlotsAreAllocatedAsTheCacheFills(t *testing.T) {
+	const pages = slotsPerBlock + 1
+	dir := t.TempDir()
+	c := open(t, dir, 1000*slotsPerBlock)
+	check := func(blocks int) {
+		t.Helper()
+		if got := len(c.slots.blocks); got != blocks {
+			t.Fatalf("%d pages take %d blocks of slots, want %d", c.Stats().Pages, got, blocks)
+		}
+	}
+	check(0)
+	for i := range int64(pages) {
+		c.Put("a", i, page("a", i, 10))
+	}
+	check(2)
+	if err := c.Close(); err != nil {
+		t.Fatal(err)
+	}
+	c = open(t, dir, 1000*slotsPerBlock)
+	check(2)
+	if !want(t, c, "a", 0, 10) || !want(t, c, "a", pages-1, 10) || c.Clear() != pages || c.Stats().Pages != 0 {
+		t.Errorf("the pages were not found again, or not cleared: %+v", c.Stats())
+	}
+}
+
 func TestPagesAreKeptWithinTheBudget(t *testing.T) {
 	c := open(t, t.TempDir(), 10)
 	for i := range int64(100) {
