@@ -25,6 +25,7 @@ type executor struct {
 // newExecutor applies the memory limit and opens the disk cache. The caller must close the
 // executor.
 func newExecutor(h *host, settings Execution) *executor {
+	warnOfLowMemory(h.Process, settings.Memory)
 	limitMemory(settings.Memory, h.Dedicated)
 	e := &executor{Execution: settings, host: h, cache: openCache(h.Process, settings, h.store.Bucket)}
 	e.fetch = fetch.New(h.store.Bucket, fetch.Options{

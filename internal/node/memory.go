@@ -1,6 +1,7 @@
 package node
 
 import (
+	"fmt"
 	"os"
 	"runtime/debug"
 	"sync"
@@ -36,6 +37,19 @@ const (
 	programBytes    = 56 << 20
 	reserveFraction = 0.15
 )
+
+// minMemory is the lowest limit that we recommend. Below it, the buffers of a copy and of checkpoints can fill
+// the heap. A job with little input still works, so a lower limit is not refused.
+const minMemory = 256 << 20
+
+// warnOfLowMemory logs a warning if a process has less than minMemory.
+func warnOfLowMemory(p Process, limit int64) {
+	if p.Dedicated && limit > 0 && limit < minMemory {
+		p.Log.Warn(fmt.Sprintf("--memory is only %d MiB, so a job with much input will be very slow or run out of "+
+			"memory; raise --memory to at least %dMiB, and enlarge the container or function if necessary",
+			limit>>20, minMemory>>20))
+	}
+}
 
 // largeMemory is the lowest limit at which we enable the GC ballast, huge pages and memlimit.Pace.
 // Half-used pages of 2 MB could exceed a tighter limit.

@@ -124,6 +124,23 @@ func TestMemoryOfOneKeyFailsOnlyItsView(t *testing.T) {
 	}
 }
 
+func TestLowMemoryIsNamedAtTheStart(t *testing.T) {
+	tier.Integration(t)
+	w := &runtest.Workspace{T: t, Dir: t.TempDir()}
+	w.Put("j.sql", "create materialized view v as select 1 as n")
+	const warning = "--memory is only 128 MiB, so a job with much input will be very slow or run out of memory; " +
+		"raise --memory to at least 256MiB"
+	for memory, wantsWarning := range map[string]bool{"128MiB": true, "256MiB": false, "0": false} {
+		cmd := exec.CommandContext(t.Context(), built(t, "sabot"), "run", "j.sql", "--bucket", memory, "--memory", memory)
+		cmd.Dir = w.Dir
+		out, err := cmd.CombinedOutput()
+		text := string(out)
+		if err != nil || strings.Contains(text, "WARN") != wantsWarning || strings.Contains(text, warning) != wantsWarning {
+			t.Errorf("with --memory %s, the run ends with %v, and says: %s", memory, err, out)
+		}
+	}
+}
+
 // The views are small when they are built. The second one stores nothing large, and would need 20 GB for one batch.
 func TestClientViewsThatOutgrowTheMemoryAreSetAside(t *testing.T) {
 	tier.Full(t)

@@ -83,7 +83,7 @@ variable "parameters" {
 }
 
 variable "memory" {
-  description = "Memory in MB. Lambda allocates one vCPU per 1769 MB."
+  description = "Memory in MB, which should be at least 256. Lambda allocates one vCPU per 1769 MB."
   type        = number
   default     = 1769
 }
