@@ -42,7 +42,7 @@ func run(args []string) error {
 	case len(args) > 0 && args[0] == "measure":
 		flags := flag.NewFlagSet("measure", flag.ExitOnError)
 		only := flags.String("only", "",
-			"comma-separated prefixes of the sections to run (default: all but edits and iceberg)")
+			"comma-separated prefixes of the sections to run (default: all but "+strings.Join(onRequest, ", ")+")")
 		smoke := flags.Bool("smoke", false, "use tiny sizes, as a smoke test")
 		_ = flags.Parse(args[1:]) // exits on errors
 		chosen, err := choose(*only)

@@ -11,11 +11,12 @@ type section struct {
 const (
 	flink   = "bin/bench-flink -json "
 	tpch    = "bin/sabot-bench tpch --json --duckdb .tools/duckdb "
+	kafka   = "bin/sabot-bench kafka --json "
 	cluster = "bin/sabot-bench cluster --json "
 )
 
-// onRequest lists the sections that take too long to run unless they are named.
-var onRequest = []string{"iceberg", "edits", "checkpoints"}
+// onRequest lists the sections that run only if they are named, because they take long or need a server.
+var onRequest = []string{"iceberg", "edits", "checkpoints", "choices"}
 
 // sections are sized so that a default run takes about an hour on two cores.
 var sections = []section{
@@ -25,11 +26,14 @@ var sections = []section{
 	{"tpch", tpch + "--scale 1 --no-views --runs 3", "--scale 0.01"},
 	{"views", tpch + "--scale 0.25 --no-once", "--scale 0.01"},
 	{"dbsp", "bin/sabot-bench dbsp --json --duckdb .tools/duckdb --events 2M", "--events 10k"},
+	// PGHOST, PGPORT and PGUSER select the server.
+	{"choices", "bin/sabot-bench choices --json --postgres postgres:///postgres", "--orders 5000 --updates 100"},
 	{"cliffs", "bin/sabot-bench cliffs --json --duckdb .tools/duckdb", "--rows 10k"},
 	{"nested", "bin/sabot-bench nested --json --duckdb .tools/duckdb", "--events 10000"},
 	// For latency, --quick only reduces the number of rounds to three.
-	{"kafka-latency", "bin/sabot-bench kafka --json --only kafka.committed,kafka.immediate --quick", ""},
-	{"kafka-throughput", "bin/sabot-bench kafka --json --only kafka.json.window", "--quick"},
+	{"kafka-latency", kafka + "--only kafka.committed,kafka.immediate --quick", ""},
+	{"kafka-models", kafka + "--only kafka.s3,kafka.express --quick", ""},
+	{"kafka-throughput", kafka + "--only kafka.json.window", "--quick"},
 	{"scaling", cluster + "--only lanes,speedup,bill", "--quick"},
 	{"pauses", cluster + "--only pauses --minio .tools/minio", "--quick"},
 	{"requests", cluster + "--only requests --minio .tools/minio", "--quick"},

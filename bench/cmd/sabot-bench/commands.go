@@ -313,6 +313,12 @@ func (c appCmd) Run(ctx context.Context, w io.Writer, self executable) error {
 	return c.Bench(ctx, self.command("serve"), w)
 }
 
+type choicesCmd struct {
+	freshreads.Choices `embed:""`
+}
+
+func (c choicesCmd) Run(ctx context.Context, w io.Writer) error { return c.Bench(ctx, w) }
+
 type tpccCmd struct {
 	tpcc.Options `embed:""`
 }

@@ -305,9 +305,18 @@ func TestBenchApp(t *testing.T) {
 	if got["3 subscribers: median CPU time"].Value == 0 || got["3 subscribers: peak RSS"].Value == 0 {
 		t.Errorf("the figures of subscribers are %+v", got)
 	}
-	got = bench(t, "app", "--postgres", url, "--rows=3000", "--views=4", "--refresh=200ms", "--json")
-	if got["CPU time"].Value == 0 || got["CPU time"].Baseline == 0 {
-		t.Errorf("the figures of refreshes are %+v", got)
+}
+
+// The benchmark fails unless each choice ends with the right rows.
+func TestBenchChoices(t *testing.T) {
+	tier.Full(t)
+	url := servertest.StartPostgres(t).URL("postgres")
+	sabot := programtest.Path(t, "cmd/sabot")
+	got := bench(t, "choices", "--postgres", url, "--orders=50000", "--updates=200", "--sabot", sabot, "--json")
+	for _, name := range []string{"Sabot: first build", "Sabot: update of one row", "trigger: update of 100 rows", "REFRESH"} {
+		if got[name].Value <= 0 {
+			t.Errorf("figure %q is missing from %+v", name, got)
+		}
 	}
 }
 

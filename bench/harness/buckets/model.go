@@ -13,6 +13,7 @@ import (
 	"github.com/johannesboyne/gofakes3/backend/s3mem"
 
 	"github.com/sabot-stream/sabot/internal/testutil/fault"
+	"github.com/sabot-stream/sabot/objstore"
 )
 
 // StartModel serves a bucket behind the model fault.S3, and returns its URL. It stores large packs and a
@@ -47,3 +48,13 @@ func StartModel(dir string) (bucket string, stop func(), err error) {
 	}
 	return urlOf(server.URL), stop, nil
 }
+
+// Behind puts a model in front of a bucket, for a job in this process.
+func Behind(m fault.Model, bucket objstore.Bucket) objstore.Bucket {
+	return fault.NewNetwork(m).Bucket(shared{bucket})
+}
+
+// shared makes a local bucket need a lease, like S3.
+type shared struct{ objstore.Bucket }
+
+func (shared) Limits() objstore.Limits { return objstore.Limits{} }

@@ -32,7 +32,6 @@ type Application struct {
 	Views    int           `default:"20" help:"Number of views."`
 	Rate     int           `default:"50" help:"Transactions per second."`
 	Reads    int           `help:"Instead of edits, measure this many warm reads of each kind. PostgreSQL must run on this machine." placeholder:"N"`
-	Refresh  time.Duration `help:"Instead of edits, compare with a REFRESH at this interval. PostgreSQL must run on this machine." placeholder:"DURATION"`
 	Follow   []int         `help:"Instead of edits, measure a server with each of these numbers of subscribers." placeholder:"N"`
 	Soak     time.Duration `help:"Instead of measuring edits, look for leaks and wrong rows for this long, with kills, migrations and changing views." placeholder:"DURATION"`
 	Sabot    string        `default:"bin/sabot" help:"Path of the sabot program, for --soak."`
@@ -133,9 +132,6 @@ func (o Application) Bench(ctx context.Context, program []string, w io.Writer) (
 	}
 	if o.Follow != nil {
 		return errors.Join(a.measureSubscribers(ctx, folder, program, w), a.verify(ctx))
-	}
-	if o.Refresh > 0 {
-		return errors.Join(a.measureRefreshes(ctx, w), a.verify(ctx))
 	}
 	for _, op := range a.operations() {
 		if err := a.measure(ctx, w, op); err != nil {

@@ -1,6 +1,6 @@
 // Package freshreads measures the time from a commit in PostgreSQL to an answer that includes it,
 // and the cost of creating a client view. Application measures that time during edits and
-// migrations of a large job.
+// migrations of a large job, and Choices compares Sabot with other ways to keep views current.
 //
 // Each client increments its own counter, and then reads a view of it with max_staleness = 0. An
 // answer that lacks the increment fails the benchmark. The bucket is in memory, behind a model of
@@ -50,11 +50,7 @@ func (o Options) model() fault.Model {
 	return m
 }
 
-func modelOfS3() fault.Model {
-	m := fault.S3()
-	m.Late, m.Throttled, m.Unanswered = 0, 0, 0 // the model is above the client, which would retry or hedge these
-	return m
-}
+func modelOfS3() fault.Model { return fault.S3().WithoutMishaps() }
 
 // Bench measures a running job and a warm function, and prints the figures.
 func Bench(ctx context.Context, o Options, w io.Writer) (err error) {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/bench/harness/buckets"
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/connectors/postgres"
 	"github.com/sabot-stream/sabot/internal/base/clock"
@@ -34,18 +35,13 @@ type job struct {
 	cacheDir string // empty: no disk cache
 }
 
-// shared makes a local bucket need a lease, like S3.
-type shared struct{ objstore.Bucket }
-
-func (shared) Limits() objstore.Limits { return objstore.Limits{} }
-
 // loadJob runs the job until it has copied its tables.
 func loadJob(ctx context.Context, script, database string, model fault.Model) (*job, error) {
 	return loadJobInto(ctx, mem.New(), script, database, model)
 }
 
 func loadJobInto(ctx context.Context, store objstore.Bucket, script, database string, model fault.Model) (*job, error) {
-	j := &job{script: script, database: database, bucket: fault.NewNetwork(model).Bucket(shared{store})}
+	j := &job{script: script, database: database, bucket: buckets.Behind(model, store)}
 	o := j.options()
 	o.UntilIdle = true
 	_, err := run.Run(ctx, j.build(), o)

@@ -57,7 +57,7 @@ func Run(ctx context.Context, o Options) (err error) {
 		defer func() { err = errors.Join(err, stop()) }()
 		b.brokers = []string{addr}
 	}
-	benchmarks := []micro.Benchmark{b.latency("kafka.committed", b.committed), b.latency("kafka.immediate", b.immediate)}
+	benchmarks := b.latencies()
 	for _, f := range []struct {
 		name   string
 		format formats.Format

@@ -27,7 +27,7 @@ import (
 // Options are the flags of the benchmark.
 type Options struct {
 	Events amount.Count `default:"3M" help:"Number of events of the largest table (default ${default})." placeholder:"N"`
-	Steps  []int        `default:"10000,100000" help:"Events per step of DBSP; each size is measured."`
+	Steps  []int        `default:"10000,100000,1000000" help:"Events per step of DBSP; each size is measured."`
 	Runs   int          `default:"3" help:"Number of alternating runs, of which the median counts."`
 	Only   string       `enum:",join,top" default:"" help:"The only view to measure: join or top."`
 	Sabot  string       `default:"bin/sabot" help:"Path of the sabot program."`

@@ -41,6 +41,21 @@ func S3() Model {
 	}
 }
 
+// S3Express returns S3 with the latencies of S3 Express One Zone.
+func S3Express() Model {
+	m := S3()
+	m.Read = Latency{4 * time.Millisecond, 12 * time.Millisecond}
+	m.Write = Latency{7 * time.Millisecond, 33 * time.Millisecond}
+	m.List = Latency{10 * time.Millisecond, 27 * time.Millisecond}
+	return m
+}
+
+// WithoutMishaps returns the model for Network.Bucket, which lies above the client that would retry or hedge them.
+func (m Model) WithoutMishaps() Model {
+	m.Late, m.Throttled, m.Unanswered = 0, 0, 0
+	return m
+}
+
 // Fixed returns a model in which every request takes the same time. Inside a testing/synctest bubble,
 // it gives exact numbers of trips.
 func Fixed(latency time.Duration) Model {
