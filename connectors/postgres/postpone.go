@@ -76,17 +76,27 @@ func (f *feed) beginClearing(t *capture, turn *copyTurn) bool {
 }
 
 // markDue selects the tables that a session copies, and reports whether there are any.
-func (f *feed) markDue() (found bool) {
+func (f *feed) markDue() bool {
 	othersFollow := len(f.followingTables()) > 0
 	for _, t := range f.tables {
 		t.due = t.isDue(othersFollow)
-		found = found || t.due
 	}
-	return found
+	return len(f.dueTables()) > 0
 }
 
 func (f *feed) dueTables() []*capture {
-	return slices.DeleteFunc(slices.Clone(f.tables), func(t *capture) bool { return !t.due })
+	return slices.DeleteFunc(slices.Clone(f.tables), func(t *capture) bool { return !t.due || f.awaitsLookups(t) })
+}
+
+// awaitsLookups reports whether t may be a stream that looks up a postponed table. Its rows would miss their
+// matches if it were copied first.
+func (f *feed) awaitsLookups(t *capture) bool {
+	if t.source.takesUpserts() || !t.wantsRows() {
+		return false
+	}
+	return slices.ContainsFunc(f.tables, func(other *capture) bool {
+		return other.CopyPriority > t.CopyPriority && other.at.Copying && !other.due
+	})
 }
 
 // followUntilDue follows the log until a postponed copy is due, and then returns errRestart.
@@ -96,7 +106,7 @@ func (f *feed) followUntilDue(ctx context.Context) error {
 	var waiting []*capture
 	followsLog := len(f.publications(true)) > 0
 	for _, t := range f.tables {
-		if !t.at.Copying {
+		if !t.at.Copying || f.awaitsLookups(t) {
 			continue
 		}
 		waiting = append(waiting, t)

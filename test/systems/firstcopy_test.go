@@ -5,9 +5,12 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"log/slog"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/jackc/pgx/v5"
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/internal/base/clock"
@@ -135,5 +138,57 @@ func TestLookupsWaitForTheCopyOfALargerTable(t *testing.T) {
 		if got, err := askOnce(t, bucket, "select n from j.v"+n); got != "n 2" {
 			t.Errorf("v%s has %q, with the error %v; want two matches", n, got, err)
 		}
+	}
+}
+
+// unlockOnRetry is a log that releases a lock once the job has postponed a copy twice.
+type unlockOnRetry struct {
+	retries int
+	unlock  func()
+}
+
+func (u *unlockOnRetry) Write(line []byte) (int, error) {
+	if strings.Contains(string(line), "copying a table failed") {
+		if u.retries++; u.retries == 2 {
+			u.unlock()
+		}
+	}
+	return len(line), nil
+}
+
+func TestLookupsWaitForTheCopyOfALockedTable(t *testing.T) {
+	tier.Integration(t)
+	w, bucket := sqlWorkspace(t, ""), mem.New()
+	db := servertest.StartPostgres(t).Database(t)
+	db.Exec(`create table clicks (id int primary key); insert into clicks values (1), (2);
+		create table users (id int primary key, name text); insert into users values (1, 'ann'), (2, 'bob');
+		create table earlier (id int primary key); insert into earlier values (1)`)
+	options := fmt.Sprintf("connector = 'postgres', url = '%s', create = true", db.URL)
+	w.Text = `create table earlier with (` + options + `, table = 'earlier');
+		create materialized view e as select count(*) from earlier;`
+	o := run.Options{Store: bucket, UntilIdle: true, Checkpoint: time.Millisecond}
+	if _, err := run.Run(t.Context(), w.Job(), o); err != nil {
+		t.Fatal(err)
+	}
+
+	migration, err := pgx.Connect(t.Context(), db.URL)
+	if err == nil { // The job can describe the table, but cannot publish it.
+		_, err = migration.Exec(t.Context(), "begin; lock table users in share update exclusive mode")
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer migration.Close(t.Context())
+	log := &unlockOnRetry{unlock: func() { migration.Close(t.Context()) }}
+	w.Text += `create table clicks with (` + options + `, table = 'clicks', inserts_only = true);
+		create table users with (` + options + `, table = 'users');
+		create materialized view v as select count(name) as n
+		from clicks c left join users for system_time as of proctime() u on u.id = c.id;`
+	o.Log = slog.New(slog.NewTextHandler(log, nil))
+	if _, err := run.Run(t.Context(), w.Job(), o); err != nil {
+		t.Fatal(err)
+	}
+	if got, err := askOnce(t, bucket, "select n from j.v"); got != "n 2" || log.retries < 2 {
+		t.Errorf("got %q and the error %v after %d retries; want two matches after two", got, err, log.retries)
 	}
 }
