@@ -180,11 +180,12 @@ func (a *Amender) relist(ctx context.Context, term Term) (hasChanged bool, err e
 	return true, nil
 }
 
-// readTables returns the tables of a listing that a plan copies or queries.
+// readTables returns the tables of a listing that a plan queries, or that have a destination. Each of the
+// latter has the record of a result, even if it is set aside.
 func readTables(p *plan.Plan, m plan.Mirror) (tables []plan.MirrorTable) {
 	for _, t := range m.Tables {
 		isQueried := slices.ContainsFunc(p.Nodes, func(n *plan.Node) bool { return n.QueriesTable(m.Name, t) })
-		if isQueried || isCopied(t) {
+		if isQueried || !t.IsOnDemand() {
 			tables = append(tables, t)
 		}
 	}

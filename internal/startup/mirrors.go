@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"reflect"
 	"slices"
 	"strings"
 
@@ -337,106 +336,6 @@ func (p *mirrorPlanner) traceColumns(ctx context.Context, m *mirror.Mirror, t pl
 		return nil, nil
 	}
 	return trace(ctx, known.Splits[0].Position)
-}
-
-// ErrRelisted is the connectors.ErrReplan of a mirror that would continue to copy the same tables.
-var ErrRelisted = fmt.Errorf("the catalog of a database has changed: %w", connectors.ErrReplan)
-
-// CheckMirror lists the tables of a mirror of the running plan p. It returns connectors.ErrReplan if a start from
-// manifest would plan them differently.
-func CheckMirror(ctx context.Context, env *Env, intent Intent, p *plan.Plan, manifest *pb.Manifest, name string) error {
-	planner, m := newMirrorPlanner(env, intent, manifest, p), p.Node(name).Impl.(*mirror.Mirror)
-	listed, err := planner.list(ctx, m)
-	if err != nil {
-		return err
-	}
-	tables, err := planner.decide(ctx, m, listed)
-	if err != nil {
-		return err
-	}
-	was := p.MirrorOf(name)
-	current := mirror.Describe(name, tables).Tables
-	if !slices.EqualFunc(copiedTables(current), copiedTables(was.Tables), isSameTable) {
-		return connectors.ErrReplan
-	}
-	hasSameOwner := func(now, was plan.MirrorTable) bool { return now.Owner == was.Owner || !p.TakesRequests() }
-	if !slices.EqualFunc(current, was.Tables, isSameTable) || !slices.EqualFunc(current, was.Tables, hasSameOwner) {
-		return ErrRelisted
-	}
-	now, err := planner.describe(ctx, m, tables)
-	differs := plan.Hash(now.Defaults, listedDefinitions(now)) != plan.Hash(was.Defaults, listedDefinitions(was))
-	if err == nil && (differs || !maps.Equal(now.Exclusions, was.Exclusions)) {
-		return ErrRelisted
-	}
-	return err
-}
-
-// isSameTable compares two listings of a table. The text of a problem may differ at each attempt, for
-// example by the id of a request.
-func isSameTable(now, was plan.MirrorTable) bool {
-	if now.Source != was.Source || now.Dropped != was.Dropped || now.Active() != was.Active() {
-		return false
-	}
-	if now.IsOnDemand() && now.Definition != was.Definition { // the plan lists the columns even of an unusable table
-		return false
-	}
-	isSameCopy := !now.Active() || (now.Definition == was.Definition && now.Copies == was.Copies)
-	return isSameCopy && reflect.DeepEqual(now.Excluded, was.Excluded)
-}
-
-// CurrencyCheck returns a function that reports whether the plan.Uses of p in a mirror are certainly
-// unchanged. It is far cheaper than CheckMirror. The result is nil if no statement has any.
-func CurrencyCheck(p *plan.Plan, name string) func(context.Context) bool {
-	definer, ok := p.Node(name).Impl.(*mirror.Mirror).From.(connectors.Definer)
-	used := usesOf(p, name)
-	if !ok || len(used.definitions)+len(used.columns) == 0 {
-		return nil
-	}
-	return func(ctx context.Context) bool {
-		isCurrent, err := definer.IsCurrent(ctx, used.definitions, used.columns)
-		return isCurrent && err == nil // CheckMirror reports a lasting error.
-	}
-}
-
-// uses holds the listed objects to which the plan.Uses of all queries refer in one mirror.
-type uses struct {
-	definitions []connectors.Definition
-	columns     map[connectors.TableName][]string
-}
-
-func usesOf(p *plan.Plan, name string) uses {
-	m := p.MirrorOf(name)
-	isUsed := map[string]bool{}
-	columns := map[connectors.TableName][]string{}
-	for _, q := range p.Queries {
-		for _, id := range q.Uses.Definitions {
-			isUsed[id] = true
-		}
-		for _, target := range q.Uses.OpenTables {
-			t, isListed := m.Table(target.Schema, target.Name)
-			if !isListed || target.Mirror != name {
-				continue
-			}
-			known := slices.Clone(t.Columns)
-			for _, c := range t.Excluded {
-				known = append(known, c.Name)
-			}
-			columns[connectors.TableName{Schema: t.Schema, Table: t.Table}] = known
-		}
-	}
-	used := uses{columns: columns}
-	for _, d := range m.Definitions {
-		if isUsed[d.ID] {
-			used.definitions = append(used.definitions, d.Definition)
-		}
-	}
-	return used
-}
-
-func isCopied(t plan.MirrorTable) bool { return !t.IsOnDemand() && t.Active() }
-
-func copiedTables(all []plan.MirrorTable) []plan.MirrorTable {
-	return slices.DeleteFunc(slices.Clone(all), func(t plan.MirrorTable) bool { return !isCopied(t) })
 }
 
 // withMirrors returns a plan with the nodes of the mirrored tables.

@@ -21,7 +21,7 @@ import (
 	"github.com/sabot-stream/sabot/sqljob"
 )
 
-// statementWork is what a client's statement costs a running job.
+// statementWork counts the work that a client's statement causes in a running job.
 type statementWork struct{ terms, sourceRequests, openedLanes int64 }
 
 func TestWorkOfStatements(t *testing.T) {

@@ -3,7 +3,9 @@ package mirrors
 import (
 	"testing"
 
+	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/internal/testutil/servertest"
+	"github.com/sabot-stream/sabot/run"
 )
 
 // testUnusedChanges migrates a database right before statements that depend on the migration.
@@ -42,4 +44,21 @@ func testUnusedChanges(t *testing.T, server *servertest.Postgres) {
 	r.from.Exec("update notes set body = 'newer'")
 	r.expect("set max_staleness = 0; table meters.kept", "1,newer")
 	r.awaitEqual()
+}
+
+// A table that cannot be copied changes no dataflow, but is a failed result that the status must show.
+func testDeclinedTableOfARunningMirror(t *testing.T, server *servertest.Postgres) {
+	r := newMirrorRig(t, server)
+	r.create("app.a")
+	job := r.background(run.Run)
+	r.await(func() string { return r.differs("app.a") }, job)
+	r.from.Exec("create unlogged table app.b (id int primary key)")
+	r.await(func() string {
+		if len(checkpoint.FailedResults(r.Manifest())) == 0 {
+			return "no result has failed"
+		}
+		return ""
+	}, job)
+	r.expectProblem("app.b", "logged")
+	job.Kill()
 }

@@ -99,6 +99,7 @@ func TestDefinitionsOfTheDatabase(t *testing.T) {
 	t.Run("zones", func(t *testing.T) { testDefaultZones(t, server) })
 	t.Run("settings", func(t *testing.T) { testSettingsOfTheDatabase(t, server) })
 	t.Run("unused changes", func(t *testing.T) { testUnusedChanges(t, server) })
+	t.Run("declined table", func(t *testing.T) { testDeclinedTableOfARunningMirror(t, server) })
 	t.Run("layers", func(t *testing.T) { testLayersOfARestrictedOwner(t, server) })
 	t.Run("costly views", func(t *testing.T) { testCostlyViews(t, server) })
 	t.Run("limits", func(t *testing.T) { testLimitsOfDefinitions(t, server) })
