@@ -106,6 +106,7 @@ func (a *Amender) intent(last *pb.Manifest) (intent Intent, err error) {
 // since a migration may have preceded the statement by a moment.
 func (a *Amender) settle(ctx context.Context, term Term, requests []request.Request) error {
 	attempt, isListed := Attempt{ofClients: requests}, false
+	began := a.env.Clock.Now()
 	for last := term.Manifest(); len(request.Clients.Pending(requests, last)) > 0; last = term.Manifest() {
 		intent, err := a.intent(last)
 		if err != nil {
@@ -129,7 +130,10 @@ func (a *Amender) settle(ctx context.Context, term Term, requests []request.Requ
 				continue
 			}
 		}
-		if isMistake {
+		if err == nil {
+			err = checkNotCanceled(ctx, a.env, clients, began)
+		}
+		if _, isCanceled := errors.AsType[canceledRequest](err); isMistake || isCanceled {
 			attempt = attempt.blameStatements(clients, err)
 			continue
 		}

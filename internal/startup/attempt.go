@@ -84,6 +84,7 @@ func Begin(ctx context.Context, env *Env, flags Flags, a Attempt, head checkpoin
 // begin is like Begin, but also passes the result of each attempt to observe.
 func begin(ctx context.Context, env *Env, flags Flags, a Attempt, head checkpoint.Head,
 	observe func(Decision, error)) (Decision, Start, error) {
+	began := env.Clock.Now()
 	survived := func() {}
 	if !a.isLaterTerm {
 		a.isNewScript = len(request.Owner.Pending(a.ofOwner, head.Manifest)) > 0 && bringsNewScript(env, head.Manifest)
@@ -97,6 +98,9 @@ func begin(ctx context.Context, env *Env, flags Flags, a Attempt, head checkpoin
 	}
 	var start Start
 	apply := func(d Decision) (err error) {
+		if err := checkNotCanceled(ctx, env, d.Intent.clients, began); err != nil {
+			return err
+		}
 		start, err = Apply(ctx, env, d)
 		return err
 	}

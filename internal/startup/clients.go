@@ -281,6 +281,9 @@ func (e clientEdit) extend(outline *plan.Plan) *plan.Plan {
 
 // blameStatements returns the next attempt after an edit that has applied requests has failed.
 func (a Attempt) blameStatements(e clientEdit, err error) Attempt {
+	if c, ok := errors.AsType[canceledRequest](err); ok {
+		return a.refusing(c.id, canceled())
+	}
 	mistakes, _ := errors.AsType[planner.ClientErrors](err)
 	for _, m := range mistakes {
 		if e.hasApplied(m.Statement) {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/checkpoint"
@@ -57,6 +58,28 @@ func readOrWarn(ctx context.Context, env *Env, log request.Log) []request.Reques
 		env.Log.Warn("could not look for new requests", "key", log.Key(env.Store.Paths), "error", err)
 	}
 	return all
+}
+
+// slowCheck is the time after which the author of a request may have given up on it.
+const slowCheck = time.Second
+
+// canceledRequest is the error of an edit whose request was canceled while it was being checked.
+type canceledRequest struct{ id string }
+
+func (canceledRequest) Error() string { return "a client has canceled its statement" }
+
+// checkNotCanceled reads the clients' log again if a source has kept an edit waiting since began. A DROP
+// cannot be undone, so it must not take effect long after its client was told of a timeout.
+func checkNotCanceled(ctx context.Context, env *Env, e clientEdit, began time.Time) error {
+	if e.applied == nil || env.Clock.Now().Sub(began) < slowCheck {
+		return nil
+	}
+	for _, later := range readOrWarn(ctx, env, request.Clients) {
+		if slices.ContainsFunc(e.applied, func(r request.Request) bool { return r.ID == later.Cancel }) {
+			return canceledRequest{later.Cancel}
+		}
+	}
+	return nil
 }
 
 // maxAttempts is the number of processes that may die while they compile a request, before it is

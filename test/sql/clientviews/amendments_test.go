@@ -1,14 +1,20 @@
 package clientviews
 
 import (
+	"context"
 	"fmt"
 	"maps"
 	"math/rand/v2"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/control/request"
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/objstore"
+	"github.com/sabot-stream/sabot/run"
 )
 
 func TestOnlyAChangedDataflowEndsTheTerm(t *testing.T) {
@@ -111,4 +117,46 @@ func TestAmendedPlansEqualThoseOfAStart(t *testing.T) {
 		}
 		s.stop()
 	}
+}
+
+// onGet calls a function before each read of a key.
+type onGet struct {
+	objstore.Bucket
+	key    string
+	before func()
+}
+
+func (b onGet) Get(ctx context.Context, key string) ([]byte, objstore.Version, error) {
+	if key == b.key {
+		b.before()
+	}
+	return b.Bucket.Get(ctx, key)
+}
+
+// A silent source can hold up a start for minutes after it has read the requests.
+func TestADropThatIsCanceledDuringASlowStartHasNoEffect(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := startShop(t, takesViews)
+		s.connect().do(big)
+		s.stop()
+		submit := func(action request.Action) request.Request {
+			newest := func(context.Context) (*pb.Manifest, error) { return s.manifest(), nil }
+			r, err := request.Clients.Submit(t.Context(), s.store, newest, request.Request{Action: action})
+			if err != nil {
+				t.Fatal(err)
+			}
+			return r
+		}
+		drop := submit(request.Action{Statements: []request.Statement{{Text: "drop materialized view shop.big"}}})
+		slow := onGet{s.store.Bucket, s.store.Paths.Attempts(), func() {
+			time.Sleep(time.Minute)
+			submit(request.Action{Cancel: drop.ID})
+		}}
+		if err := s.runOnce(func(o *run.Options) { o.Store = slow }); err != nil {
+			t.Fatal(err)
+		}
+		if !s.plan().Script.ClientViews()["big"] || !request.Clients.IsSettled(s.manifest(), drop) {
+			t.Errorf("the view is gone, or the request is pending: %v", s.manifest().Instance.Outcomes)
+		}
+	})
 }
