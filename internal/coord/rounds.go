@@ -29,7 +29,8 @@ type rounds struct {
 	wanted, begun, reached, done uint64 // the latest round in each state
 
 	requested uint64 // the latest round that a sync waits for
-	edit      uint64 // the latest round that an edit has begun
+	edit      uint64 // the latest round that has run all discoveries
+	listing   uint64 // the latest round that must run them for SyncRequest.Lists
 	final     uint64 // only a short run uses it
 
 	skipped, doneSkipped Outages // of the rounds begun and done
@@ -116,6 +117,7 @@ func (m *Machine) beginRound(edit bool) { m.beginRoundWithout(edit, nil, nil) }
 func (m *Machine) beginRoundWithout(edit bool, skipped Outages, failing []ListingOutage) {
 	r := &m.rounds
 	r.begun++
+	edit = edit || r.begun == r.listing
 	if edit {
 		r.edit = r.begun
 	}

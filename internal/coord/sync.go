@@ -19,6 +19,9 @@ import (
 type SyncRequest struct {
 	Wait time.Duration // how long to wait for the round before answering with Waiting
 	Edit bool          // a request is pending, so the round also runs the discoveries with OnlyEdits
+	// Lists is set if the caller uses definitions of a database that no result may use. The round then
+	// lists the catalogs as for an edit, but does not supersede the open round.
+	Lists bool
 	// OnlyRequests is set if the caller needs no input. The reply may then be Done as soon as the job has
 	// looked for requests, and has settled those that it can settle in this term.
 	OnlyRequests bool
@@ -98,6 +101,9 @@ func (d *Driver) Sync(ctx context.Context, r SyncRequest) (SyncReply, error) {
 	var reply SyncReply
 	err := d.Do(ctx, func(m *Machine, now time.Time) {
 		if round = m.roundOf(r.Ticket); round == 0 {
+			if r.Lists {
+				m.rounds.listing = m.rounds.begun + 1
+			}
 			round = m.RequestSync(r.Edit, now)
 		}
 		reply.Ticket = m.ticket(round)

@@ -21,6 +21,8 @@ import (
 type Options struct {
 	// Edit makes the job look for new requests.
 	Edit bool
+	// Lists makes the job check all definitions of its databases, and not only those that its results use.
+	Lists bool
 	// OnlyRequests, with Edit, waits for no input, and so spares the sources a round. The result is not fresh.
 	OnlyRequests bool
 	// MaxStaleness skips the sync if this client began a successful one within that time.
@@ -169,7 +171,7 @@ func (c *Client) sync(ctx context.Context, name string, o Options, followers []s
 		}
 		pause := min(max(firstBuildPoll, c.clock.Now().Sub(began)/4), lastBuildPoll)
 		if err = c.clock.Sleep(ctx, pause); err == nil {
-			r, err = c.syncOnce(ctx, name, Options{Edit: o.Edit && r.Outage != nil}, followers)
+			r, err = c.syncOnce(ctx, name, Options{Edit: o.Edit && r.Outage != nil, Lists: o.Lists}, followers)
 		}
 		if err != nil && ctx.Err() != nil {
 			return Result{}, &Error{Job: name, State: "has not caught up", Detail: build, Cause: context.Cause(ctx)}
@@ -187,6 +189,7 @@ func (c *Client) syncOnce(ctx context.Context, name string, o Options, followers
 		last = j.lastSuccess()
 	}
 	isRecent := last.Commit != nil && !o.Edit && o.MaxStaleness > 0 && began.Sub(last.began) <= o.MaxStaleness
+	isRecent = isRecent && (last.hasListed || !o.Lists)
 	r := Result{Commit: last.Commit}
 	// The usual sync begins without a request to the bucket. If the job has become a follower since
 	// the last one, the loop below notices that.
@@ -211,7 +214,7 @@ func (c *Client) syncOnce(ctx context.Context, name string, o Options, followers
 		}
 		if r, areSynced := r.withStaleViews(followed, failures); asked && areSynced {
 			if r.Outage == nil { // The sync before an outage still satisfies Options.MaxStaleness.
-				j.noteSuccess(success{Result: r, began: began, follows: len(followed) > 0})
+				j.noteSuccess(success{Result: r, began: began, follows: len(followed) > 0, hasListed: o.Lists})
 			}
 			return r, nil
 		}

@@ -30,7 +30,8 @@ type request struct {
 	Verify bool   `json:"verify,omitempty"` // likewise
 	Ticket string `json:"ticket,omitempty"` // from the previous reply, to keep waiting for the same round
 
-	OnlyRequests bool `json:"only_requests,omitempty"` // as in coord.SyncRequest
+	Lists        bool `json:"lists,omitempty"`         // as in coord.SyncRequest
+	OnlyRequests bool `json:"only_requests,omitempty"` // likewise
 }
 
 // Reply is the answer of a leader or of a woken function.

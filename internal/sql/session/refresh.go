@@ -5,12 +5,17 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
+	"unicode"
 
 	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/internal/control/fresh"
 	"github.com/sabot-stream/sabot/internal/parser"
 	"github.com/sabot-stream/sabot/internal/plan"
+	"github.com/sabot-stream/sabot/internal/plan/namespace"
+	"github.com/sabot-stream/sabot/internal/sql/published"
 	"github.com/sabot-stream/sabot/objstore"
 	"github.com/sabot-stream/sabot/view"
 )
@@ -139,11 +144,14 @@ func (x *execution) afterSync(o fresh.Options) opener {
 		// this one.
 		last, _ := x.jobs.CatalogOf(job, x.db.syncs.Last(job))
 		if known, _ := find.in(last); known.named == nil {
-			if found, err := x.findIn(ctx, job, find); found.named == nil {
+			found, err := x.findIn(ctx, job, find)
+			if found.named == nil {
 				return found, err
 			}
+			last = found.catalog
 		}
 		finders := append(x.findersOfStatement(), find)
+		o.Lists = x.mayUseListing(last, finders)
 		o.Awaits = func(r fresh.Result) string { return x.waitAmong(job, r, finders) }
 		_, err := fetch(x, syncOfJob(job), func() (struct{}, error) { return struct{}{}, x.syncJob(ctx, job, o) })
 		if errors.Is(err, objstore.ErrNotFound) { // the job has been removed since the last sync
@@ -168,6 +176,40 @@ func (x *execution) findersOfStatement() (finders []finder) {
 		}
 	}
 	return finders
+}
+
+// mayUseListing reports whether a fresh read may depend on objects of a database that no result uses, and whose
+// changes the job would therefore notice only at its next listing.
+func (x *execution) mayUseListing(c *published.Catalog, finders []finder) bool {
+	texts := []string{x.Tree.Pos().In(x.Source)}
+	for _, find := range finders {
+		found, _ := find.in(c)
+		if found.named == nil {
+			continue
+		}
+		for _, target := range c.Expand(found.named.Target) {
+			if r := c.Find(target); r != nil && r.Kind == namespace.PlainView && r.Statement != nil {
+				texts = append(texts, r.Statement.Query)
+			}
+			// Without ids, as in MySQL, a name simply means the table that has it now.
+			m := c.Plan.MirrorOf(target.Mirror)
+			_, isView := m.View(target.Schema, target.Name)
+			if t, _ := m.Table(target.Schema, target.Name); isView || len(t.ColumnIDs) > 0 {
+				return true
+			}
+		}
+	}
+	// The statement is not bound yet, so any mention of a function or a type counts.
+	text := strings.ToLower(strings.Join(texts, " "))
+	words := strings.FieldsFunc(text, func(r rune) bool { return r != '_' && !unicode.IsLetter(r) && !unicode.IsDigit(r) })
+	for _, m := range c.Plan.Mirrors {
+		for _, d := range m.Definitions {
+			if !d.IsRelation() && d.SQL != "" && slices.Contains(words, strings.ToLower(d.Name)) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // waitAmong describes a build or an outage that holds up one of some relations, or returns "".

@@ -35,6 +35,20 @@ func testUnusedChanges(t *testing.T, server *servertest.Postgres) {
 	r.from.Exec("create view unused as select id from notes")
 	r.expectError("create materialized view meters.typo as select cnts from orders", "cnts")
 	r.expect("select viewname from pg_views where schemaname = 'public'", "unused")
+
+	// A fresh read also follows the definitions that no result uses.
+	const fresh = "set max_staleness = 0;"
+	r.from.Exec("create or replace function twice(int) returns int return 20 * $1")
+	r.expect(fresh+"table meters.doubled", "40")
+	r.from.Exec("create or replace function twice(int) returns int return 200 * $1")
+	r.expect(fresh+"select twice(count::int) from meters.script", "400")
+	r.from.Exec("create or replace view unused as select -id as id from notes")
+	r.expect(fresh+"table unused", "-1")
+	r.from.Exec(`create table others (id int primary key); insert into others values (7);
+		alter table notes rename to swapped; alter table others rename to notes`)
+	r.expect(fresh+"table meters.narrow", "1")
+	r.from.Exec("drop table notes; alter table swapped rename to notes")
+	r.expect(fresh+"table meters.narrow", "1")
 	if now := term(); now != first {
 		t.Errorf("changes that no result uses have ended %d terms", now-first)
 	}
