@@ -228,6 +228,18 @@ func HasUnfinishedResults(manifest *pb.Manifest) bool {
 	return manifest.Build != nil || len(manifest.Copying) > 0 || slices.ContainsFunc(manifest.Results, isFilling)
 }
 
+// IsCopyingView reports whether the sink of a view that a mirror copies still waits for all of its rows. The node
+// must belong to the manifest's plan p.
+func IsCopyingView(manifest *pb.Manifest, p *plan.Plan, sink *plan.Node) bool {
+	for _, o := range manifest.Outputs {
+		if o.Sink == sink.Name && (o.Copying || (o.Truncate && !o.Closed)) {
+			return true
+		}
+	}
+	isCopying := func(source *plan.Node) bool { return slices.Contains(manifest.Copying, source.Name) }
+	return Building(manifest, sink.Name) || slices.ContainsFunc(p.SourcesOf(sink), isCopying)
+}
+
 // DescribeWait says what a result waits for, as in "40% done" or "copying orders again". It returns ""
 // if the result serves, has failed or is nil.
 func DescribeWait(manifest *pb.Manifest, r *pb.Result) string {

@@ -54,8 +54,8 @@ func RecordResults(manifest *pb.Manifest, p *plan.Plan) {
 	}
 	recordViews(manifest, p)
 	for _, m := range p.Mirrors {
-		for _, t := range m.Tables {
-			if !t.Dropped && !t.IsOnDemand() {
+		for _, t := range m.Copied() {
+			if !t.Dropped {
 				manifest.Results = append(manifest.Results, tableRecord(m.Name, t, known[t.Sink]))
 			}
 		}

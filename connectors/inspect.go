@@ -82,6 +82,13 @@ type Inspection struct {
 	// HasOtherWriter means that another run has published to the destination, which is then in use even if it
 	// is empty.
 	HasOtherWriter bool
+
+	// The sink of a copied view sets the other fields if the request has a schema, even with an error.
+
+	// InSource is the name of the destination, if that is a table in the database of the mirror.
+	InSource TableName
+	// HandedOver means that the owner of that table has agreed that the job replaces its rows.
+	HandedOver bool
 }
 
 // Inspect calls the method of an Inspector. For any other sink, it returns no facts.
@@ -99,7 +106,7 @@ func (r InspectRequest) Judge(found Inspection) error {
 		return err
 	}
 	switch {
-	case r.Wants(WantEmpty) && !found.Empty:
+	case r.Wants(WantEmpty) && !found.Empty && !found.HandedOver:
 		return ErrNotEmpty
 	case r.Wants(WantForeignRows) && !found.OnlyOwnRows:
 		return &ForeignRowsError{Rows: found.ForeignRows}

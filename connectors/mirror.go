@@ -161,6 +161,10 @@ type MirrorTarget struct {
 	Name    TableName
 	Key     []string
 	Changes MirrorChanges
+	// IsView means that the rows are the result of a view. Its key may then have nulls, which equal each other.
+	// If the key is RowID, that is text of the form DIGEST:N. The digest covers the other columns, and N numbers
+	// equal rows from 1 without gaps. A delete then has the values of its row.
+	IsView bool
 }
 
 // MirrorChanges says how the changes of a mirrored table appear at its destination. With the zero value, the

@@ -38,10 +38,11 @@ func (c catalog) beginQuery(r *relation) (q *query, leave func(), err error) {
 func (c catalog) bindQuery(r *relation, key []string) (*query, error) {
 	step := cmp.Or(r.options.Clock, r.defaults.Clock)
 	q, err := c.bindWithClock(r, key, step)
-	if err != nil || step > 0 || !r.client.IsFromClient() || !r.isMaterialized() || !q.binder.ReadsClock {
+	isFromPostgres := r.copies != nil || (r.client.IsFromClient() && r.isMaterialized())
+	if err != nil || step > 0 || !isFromPostgres || !q.binder.ReadsClock {
 		return q, err
 	}
-	// A client's query was written for Postgres, so it gets a clock if it needs one. Only the optimizer can
+	// The query was written for Postgres, so it gets a clock if it needs one. Only the optimizer can
 	// tell, and it uses up the binder. It gets no estimates, because each start must decide alike.
 	trial := q.binder.Optimize(q.bound.Node, q.bound.Columns(), algebra.Options{Timing: q.timing()})
 	if algebra.CheckClock(trial) != nil {
@@ -70,11 +71,11 @@ func (c catalog) bindWithClock(r *relation, key []string, step time.Duration) (*
 	env.MaxDepth = cmp.Or(r.options.MaxDepth, r.defaults.MaxDepth)
 	b := binder.New(env, r.text)
 	q.binder, q.key = b, key
-	if r.client.IsFromClient() {
+	if r.isUntrusted() {
 		b.Check = c.clients.check
 	}
 	bind := b.PlainView
-	if r.isMaterialized() {
+	if r.isMaterialized() || r.copies != nil {
 		bind = b.Query
 	}
 	if r.view == nil {
@@ -84,6 +85,12 @@ func (c catalog) bindWithClock(r *relation, key []string, step time.Duration) (*
 	}
 	if err := c.checkLabels(q, err); err != nil {
 		return nil, err
+	}
+	if r.copies != nil {
+		if q.bound, key, err = r.copies.withKey(b, q.bound); err != nil {
+			return nil, err
+		}
+		q.key, b.HasStar = key, false // The database has expanded each * of the view.
 	}
 	var fields []arrow.Field
 	for _, o := range q.bound.Outputs {

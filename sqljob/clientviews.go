@@ -82,6 +82,7 @@ type clientViews struct {
 	relations []*relation             // the same, in the order of their statements
 	stored    map[plan.Statement]bool // the statements of the earlier plan
 	trees     map[string]clientTree   // by their text
+	copied    []*relation             // the views of mirrors, once the first of them is built
 
 	begun   bool               // the results of the script are built
 	failed  map[*relation]bool // with a mistake, or left out
@@ -255,14 +256,14 @@ func (v *clientViews) toSurvey() (views []*relation) {
 			views = append(views, r)
 		}
 	}
-	return views
+	return append(views, v.copied...)
 }
 
 // withinLimits calls compile for a result. If a client has written the result, a panic or an excess of time, memory
 // or operators rejects it, and ends the compilation of all client views.
 func (c *compiler) withinLimits(r *relation, compile func()) {
 	v := &c.clients
-	if !r.client.IsFromClient() {
+	if !r.isUntrusted() {
 		compile()
 		return
 	}
@@ -321,6 +322,9 @@ func (v *clientViews) admit(plan.Spec) error {
 // clientError converts a mistake in the statement of a client. It has no excerpt, which might show the script.
 func (s *source) clientError(offset int, err error) planner.ClientError {
 	e := planner.ClientError{Statement: s.client}
+	if s.copies != nil {
+		e.Sink = s.copies.Sink
+	}
 	e.Refusal = plan.Refusal{State: string(sqlstate.Unsupported), Message: err.Error(), Offset: offset}
 	if located, ok := errors.AsType[*parser.Error](err); ok {
 		e.State, e.Message = string(located.State), located.Message

@@ -46,7 +46,7 @@ func (c *compiler) settingsOf(r *relation) (s connectors.Settings) {
 // takesSettings reports whether the settings of the job's database apply to a result. They apply to all sessions
 // of clients. A statement of the script that reads only files or topics does not depend on the database.
 func (c *compiler) takesSettings(r *relation) bool {
-	if len(c.Mirrors) == 0 || r.client.IsFromClient() {
+	if len(c.Mirrors) == 0 || r.isUntrusted() {
 		return len(c.Mirrors) > 0
 	}
 	for read, i := []*relation{r}, 0; i < len(read); i++ {

@@ -33,10 +33,21 @@ func (s *Script) createMirror(src *source, c *parser.CreateMirror) error {
 	s.outline().At(src.place(c.Start))
 	defer s.outline().At("")
 	s.job.Mirror(m.Name, m.From, m.To, sabot.MirrorOptions(m.Options))
-	if n := s.outline().Node(m.Name); n != nil && n.IsMirrorCatalog() { // Otherwise the job has reported a problem.
-		n.Impl.(*mirror.Mirror).IsBuiltIn = binder.IsBuiltIn
+	n := s.outline().Node(m.Name)
+	if n == nil || !n.IsMirrorCatalog() { // The job has reported a problem.
+		return nil
 	}
-	return nil
+	planned := n.Impl.(*mirror.Mirror)
+	planned.IsBuiltIn = binder.IsBuiltIn
+	if len(m.Views) == 0 {
+		return nil
+	}
+	n.Mirror.OnDemand = true
+	s.later(&relation{source: src}, func(c *compiler, _ *relation) (*plan.Node, error) {
+		c.copyViews(m.Name)
+		return nil, nil
+	})
+	return planned.CopyViews(m.Views, describeCopiedView)
 }
 
 // isMirrored reports whether the first part of a qualified name is a mirror.

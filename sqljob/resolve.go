@@ -73,6 +73,9 @@ func (c catalog) lookup(name []parser.Ident) (*relation, error) {
 
 // targetOf resolves a name, and follows any renames in a mirrored database.
 func (c catalog) targetOf(name []parser.Ident) (plan.Target, error) {
+	if view := c.author().copies; view != nil {
+		return view.target(), nil
+	}
 	if !c.author().client.IsFromClient() {
 		return c.resolveInScript(name)
 	}

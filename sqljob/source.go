@@ -28,6 +28,7 @@ type source struct {
 	secrets map[*parser.Literal]string // the name of a secret that parse has put into a string
 
 	client plan.Statement // the whole text, if a client has sent it
+	copies *copiedView    // nil unless the text selects a view for its mirror
 }
 
 func (s *source) place(offset int) string {
@@ -42,7 +43,7 @@ type problems interface {
 
 // report adds an error to a job. The offset applies unless the error has a position.
 func (s *source) report(job problems, offset int, err error) {
-	if c, ok := job.(*compiler); ok && s.client.IsFromClient() {
+	if c, ok := job.(*compiler); ok && s.isUntrusted() {
 		c.Reject(s.clientError(offset, err))
 		return
 	}

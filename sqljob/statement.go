@@ -76,7 +76,7 @@ type role struct {
 // the result starts over in a new revision, unless it continues.
 func (c *compiler) decide(r *relation, as role) (*result, error) {
 	earlier := c.earlier[queryKey{name: r.name}]
-	isRebuilt := r.isMaterialized() && slices.Contains(c.Rebuild, r.name)
+	isRebuilt := (r.isMaterialized() && slices.Contains(c.Rebuild, r.name)) || c.startsAnotherCopy(r)
 	if earlier != nil && !isRebuilt {
 		names := catalog{compiler: c, revision: earlier.Revision, follows: earlier.Follows}
 		if kept := names.keepUnchanged(r, earlier, as); kept != nil {

@@ -18,7 +18,7 @@ import (
 
 // traceNames returns plan.Uses.Named and plan.Relation.NameWarning for a result.
 func (c *compiler) traceNames(q *result) (named map[string]string, warning string) {
-	if len(c.Mirrors) == 0 || q.client.IsFromClient() || q.IsRecomputed {
+	if len(c.Mirrors) == 0 || q.isUntrusted() || q.IsRecomputed {
 		return nil, ""
 	}
 	named = c.namedObjects(q)

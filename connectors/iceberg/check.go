@@ -97,7 +97,7 @@ func (s *Sink) create(ctx context.Context, t *lake.Table, rows *arrow.Schema) er
 	if err != nil {
 		return err
 	}
-	if s.mirrored != nil {
+	if s.mirrored != nil && !s.keyMayBeNull() {
 		fields := schema.Fields()
 		schema = ice.NewSchemaWithIdentifiers(0, requireKey(fields, s.Key), fields...)
 	}

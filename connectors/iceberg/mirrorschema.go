@@ -31,6 +31,11 @@ func requireKey(fields []ice.NestedField, key []string) (ids []int) {
 	return ids
 }
 
+// keyMayBeNull reports whether the table of a mirror must do without identifier fields, which are required.
+func (s *Sink) keyMayBeNull() bool {
+	return s.mirrored.IsView && !slices.Contains(s.Key, connectors.RowID)
+}
+
 // followSource proposes the schema with which the loaded table holds the rows of a mirror, and returns their
 // converter. If replaces is set, no stored row remains, so the columns get exactly the types of the rows. If
 // it is not set and must be, the error is from connectors.Changed.
@@ -54,13 +59,13 @@ func (s *Sink) followSource(t *lake.Table, rows *arrow.Schema, replaces bool) (*
 	// Only the key is required. Stored rows may have nulls in it, unless it has been required all along.
 	var identifiers []int
 	for i, field := range fields {
-		fields[i].Required = field.Required && slices.Contains(s.Key, field.Name)
+		fields[i].Required = field.Required && slices.Contains(s.Key, field.Name) && !s.keyMayBeNull()
 	}
 	isOptional := func(name string) bool {
 		field, _ := findField(fields, name)
 		return !field.Required
 	}
-	if replaces || !slices.ContainsFunc(s.Key, isOptional) {
+	if !s.keyMayBeNull() && (replaces || !slices.ContainsFunc(s.Key, isOptional)) {
 		identifiers = requireKey(fields, s.Key)
 	}
 	if stored := t.CurrentSchema().IdentifierFieldIDs; slices.Equal(slices.Sorted(slices.Values(stored)),

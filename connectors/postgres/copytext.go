@@ -91,6 +91,8 @@ func (c *copyEncoder) encode(size int) {
 			continue
 		case op != connectors.OpDelete:
 			b = append(appendRow(b, c.columns, c.rec, c.row, false), "\tf\t"...)
+		case c.merge.isView: // Its key may be null, and a table that lacks the key finds the row by its values.
+			b = append(appendRow(b, c.columns, c.rec, c.row, c.merge.key[0] != connectors.RowID), "\tt\t"...)
 		case nullKey(c.columns, c.rec, c.row) != "":
 			continue // the table has no such row
 		default:

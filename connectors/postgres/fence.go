@@ -49,7 +49,15 @@ func lockName(job, run, sink, keyRange string) string {
 	return strings.Join([]string{job, run, sink, keyRange}, "\x1f")
 }
 
-func (w *writer) outputs() string { return identifier(w.table.schema, outputsTable) }
+// outputsName returns the outputsTable that has the records of the writer's table.
+func (w *writer) outputsName() tableName {
+	if w.handedOver {
+		return tableName{statusSchema, outputsTable}
+	}
+	return tableName{w.table.schema, outputsTable}
+}
+
+func (w *writer) outputs() string { return w.outputsName().sql() }
 
 // writeOptions overrides some defaults that a server may have. Reads must see everything that was
 // committed before a lock was granted. Commits must be durable, because the engine discards an

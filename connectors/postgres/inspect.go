@@ -25,6 +25,9 @@ func (s *Sink) Inspect(ctx context.Context, req connectors.InspectRequest) (foun
 	err = s.with(ctx, s.connections().others, func(w *writer) (err error) {
 		switch {
 		case req.Schema != nil && s.mirrored != nil: // its columns come and go, so the last output identifies it
+			if err := s.checkFeedback(ctx, w, req.Mirror, &found); err != nil {
+				return err
+			}
 			found.Identity.LastOutput = new(uint64)
 			*found.Identity.LastOutput, err = s.checkMirrored(ctx, w, req)
 		case req.Schema != nil:

@@ -26,6 +26,7 @@ type merge struct {
 	key     []string
 	staging string // the temporary table, if table has been replaced since stage
 	emptied bool   // the table has no rows
+	isView  bool   // a viewMerge applies the rows
 	rows    int64  // number of rows in the output
 	deletes bool   // some staged rows are deletes
 	from    int64  // number of the first row after the last truncate; 0 without a truncate

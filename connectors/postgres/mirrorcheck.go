@@ -39,8 +39,11 @@ func (s *Sink) checkMirrored(ctx context.Context, w *writer, req connectors.Insp
 	if err := s.checkWritable(ctx, w.sinkConn); err != nil {
 		return 0, err
 	}
-	if err := s.checkFeedback(ctx, w, req.Mirror); err != nil {
-		return 0, err
+	if w.handedOver {
+		if err := s.checkHandedTable(ctx, w); err != nil {
+			return 0, err
+		}
+		return lastOutput(ctx, w.sinkConn, statusSchema, sinkID(req))
 	}
 	t, err := describe(ctx, w.sinkConn, w.table.schema+"."+w.table.name)
 	if err != nil {
@@ -63,7 +66,7 @@ func (s *Sink) checkMirrored(ctx context.Context, w *writer, req connectors.Insp
 	}
 	if t == nil {
 		if isLost := req.Published && !req.Moved; !dryRun && !isLost {
-			_, err = w.createTable(ctx, s.Key)
+			_, err = s.createMirrored(ctx, w)
 		}
 		return 0, err
 	}
@@ -74,7 +77,7 @@ func (s *Sink) checkMirrored(ctx context.Context, w *writer, req connectors.Insp
 			}
 		}
 	}
-	if outputs, err := w.oidOf(ctx, outputsTable); outputs == 0 || err != nil {
+	if outputs, err := w.oidOfOutputs(ctx); outputs == 0 || err != nil {
 		return 0, err
 	}
 	return lastOutput(ctx, w.sinkConn, w.table.schema, sinkID(req))
@@ -114,17 +117,23 @@ func (w *writer) checkPrivileges(ctx context.Context, t *table) error {
 		f.add("grant select, insert, update on "+outputs+" to "+user,
 			"user %s lacks permission to write %s", user, outputs)
 	}
-	if !w.temporary {
-		f.add("grant temporary on database "+quoteIfNeeded(w.Config().Database)+" to "+user,
-			"user %s lacks permission to create temporary tables", user)
-	}
+	w.checkTemporary(&f)
 	return f.err("")
 }
 
-// checkFeedback fails if the mirror would read the table, which could even be its own source. input may be nil.
-func (s *Sink) checkFeedback(ctx context.Context, w *writer, input *connectors.MirrorInput) error {
+func (w *writer) checkTemporary(f *findings) {
+	if user := quoteIfNeeded(w.Config().User); !w.temporary {
+		f.add("grant temporary on database "+quoteIfNeeded(w.Config().Database)+" to "+user,
+			"user %s lacks permission to create temporary tables", user)
+	}
+}
+
+// checkFeedback fails if a mirror of tables would read the sink's table, which could even be its own source.
+// For a view, it tells the mirror of such a table instead. input may be nil.
+func (s *Sink) checkFeedback(ctx context.Context, w *writer, input *connectors.MirrorInput,
+	found *connectors.Inspection) error {
 	name := connectors.TableName{Schema: w.table.schema, Table: w.table.name}
-	if input == nil || !input.Matches(name) {
+	if input == nil || (!input.Matches(name) && !s.copiesView()) {
 		return nil
 	}
 	table := connectors.MirroredTable{Name: name}
@@ -140,7 +149,11 @@ func (s *Sink) checkFeedback(ctx context.Context, w *writer, input *connectors.M
 		}
 		s.connections().isSource.Store(s.URL, same)
 	}
-	if same.(bool) {
+	switch {
+	case !same.(bool):
+	case s.copiesView():
+		found.InSource, found.HandedOver = name, w.handedOver
+	default:
 		return invalid("the mirror would read its own destination, table %s: write to a schema or a database of its "+
 			"own, and keep that out of the mirror with tables or exclude", w.table.display())
 	}

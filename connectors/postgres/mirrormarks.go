@@ -17,20 +17,33 @@ import (
 // restore from a dump changes all OIDs, and the marks then start over.
 type marks struct {
 	stored map[string]int64
-	own    int64 // the number for this run and table
+	own    int64  // the number for this run and table
+	table  string // the value of the column sink
+}
+
+// handedMarkPrefix and its OID replace the name of a table that is handed over, because all schemas share one
+// outputsTable then. A table that takes its place starts without marks, and so is taken over too.
+const handedMarkPrefix = "table "
+
+// markOf returns marks.own, given the OIDs of a table and of its outputsTable.
+func markOf(id connectors.OutputID, table, outputs uint32) int64 {
+	h := fnv.New32a()
+	fmt.Fprintf(h, "%q %q %d", id.Job, id.Run, table) // never fails
+	return int64(outputs)<<32 | int64(h.Sum32())
 }
 
 func (w *writer) readMarks(ctx context.Context, t *table, id connectors.OutputID) (marks, error) {
-	outputs, err := w.oidOf(ctx, outputsTable)
+	outputs, err := w.oidOfOutputs(ctx)
 	if err != nil {
 		return marks{}, err
 	}
-	h := fnv.New32a()
-	fmt.Fprintf(h, "%q %q %d", id.Job, id.Run, t.oid) // never fails
-	m := marks{stored: map[string]int64{}, own: int64(outputs)<<32 | int64(h.Sum32())}
-	err = w.queryTable(ctx, tableName{w.table.schema, outputsTable},
+	m := marks{stored: map[string]int64{}, own: markOf(id, t.oid, outputs), table: t.name}
+	if w.handedOver {
+		m.table = fmt.Sprint(handedMarkPrefix, t.oid)
+	}
+	err = w.queryTable(ctx, w.outputsName(),
 		"select coalesce(json_object_agg(range, number), '{}') from "+w.outputs()+
-			" where job = '' and run = '' and sink = $1", t.name).Scan(&m.stored)
+			" where job = '' and run = '' and sink = $1", m.table).Scan(&m.stored)
 	return m, err
 }
 
@@ -40,7 +53,7 @@ func (w *writer) hasOtherWriter(ctx context.Context, job string, runs []string) 
 	if t == nil {
 		return false, err
 	}
-	if outputs, err := w.oidOf(ctx, outputsTable); outputs == 0 {
+	if outputs, err := w.oidOfOutputs(ctx); outputs == 0 {
 		return false, err
 	}
 	for _, run := range runs {
@@ -49,6 +62,9 @@ func (w *writer) hasOtherWriter(ctx context.Context, job string, runs []string) 
 		if isRestored := mark>>32 != m.own>>32; err != nil || !isMarked || isRestored || mark == m.own {
 			return false, err
 		}
+	}
+	if w.handedOver { // The mark may stem from a job that has been removed.
+		return w.hasOtherRuns(ctx, runs)
 	}
 	return true, nil
 }
@@ -84,7 +100,7 @@ func (s *Sink) identifyMirrored(ctx context.Context, w *writer, req connectors.I
 	case !req.Identity.HasOutputs(): // the first one writes the marks
 		return now, nil
 	}
-	last, err := lastOutput(ctx, w.sinkConn, w.table.schema, sinkID(req))
+	last, err := lastOutput(ctx, w.sinkConn, w.outputsName().schema, sinkID(req))
 	if err != nil {
 		return now, err
 	}
@@ -108,6 +124,6 @@ func (w *writer) writeMarks(ctx context.Context, m marks) error {
 	}
 	_, err := w.Exec(ctx, "insert into "+w.outputs()+` (job, run, sink, range, number)
 		select '', '', $1::text, unnest($2::text[]), $3::bigint
-		on conflict (job, run, sink, range) do update set number = excluded.number`, w.table.name, unmarked, m.own)
+		on conflict (job, run, sink, range) do update set number = excluded.number`, m.table, unmarked, m.own)
 	return err
 }

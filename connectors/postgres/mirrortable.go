@@ -30,14 +30,19 @@ func (s *Sink) prepareToFollow(ctx context.Context, w *writer, out connectors.Ou
 	if wrong := s.validate(rows); len(wrong) > 0 {
 		return 0, invalid("%s", wrong[0])
 	}
-	if err := w.createPrerequisites(ctx, hasCaselessKey(rows, s.Key)); err != nil {
+	if w.handedOver {
+		err = s.fitHandedTable(ctx, w)
+	} else {
+		err = w.createPrerequisites(ctx, hasCaselessKey(rows, s.Key))
+	}
+	if err != nil {
 		return 0, err
 	}
-	return lastOutput(ctx, w.sinkConn, w.table.schema, out.ID)
+	return lastOutput(ctx, w.sinkConn, w.outputsName().schema, out.ID)
 }
 
 // follow gives the table the columns from layOut, and points the merge at it. If the output truncates, it also
-// deletes all rows, unless the mirror keeps them. Last is the number of the sink's previous output.
+// deletes all rows, unless the mirror keeps them, or the merge of a view can compare them. Last is the number of the sink's previous output.
 func (s *Sink) follow(ctx context.Context, w *writer, out connectors.Output, m *merge, last uint64) error {
 	truncates := m.from > 0
 	t, err := describe(ctx, w.sinkConn, w.table.schema+"."+w.table.name)
@@ -47,7 +52,7 @@ func (s *Sink) follow(ctx context.Context, w *writer, out connectors.Output, m *
 	case t == nil && !truncates:
 		return s.errNoTable()
 	case t == nil:
-		if t, err = w.createTable(ctx, s.Key); err != nil {
+		if t, err = s.createMirrored(ctx, w); err != nil {
 			return err
 		}
 	}
@@ -65,10 +70,14 @@ func (s *Sink) follow(ctx context.Context, w *writer, out connectors.Output, m *
 	}
 	replaces := truncates
 	switch {
+	case truncates && (w.handedOver || (s.copiesView() && w.hasLayout(t, s.Key))):
+		replaces = false
 	case truncates && s.mirrored.KeepsRows() && last > 0 && marks.check(t, nil) == nil && w.hasSameKey(t, s.Key):
 		replaces, err = false, w.clearUnwritten(ctx, t, marks)
 	case truncates: // TRUNCATE would show an empty table to the transactions that began earlier
 		_, err = w.Exec(ctx, "delete from "+t.sql())
+	case w.handedOver: // It need not store connectors.RowID, and the merge notices any other missing column.
+		err = marks.check(t, nil)
 	case last == 0: // a first copy need not truncate an empty table
 		replaces, err = w.isEmpty(ctx, t.tableName)
 	default:
@@ -77,8 +86,10 @@ func (s *Sink) follow(ctx context.Context, w *writer, out connectors.Output, m *
 	if err != nil {
 		return err
 	}
-	if err := w.alter(ctx, t, s.Key, replaces, truncates); err != nil {
-		return err
+	if !w.handedOver {
+		if err := s.alter(ctx, w, t, replaces, truncates); err != nil {
+			return err
+		}
 	}
 	if err := w.writeMarks(ctx, marks); err != nil {
 		return err
@@ -237,10 +248,11 @@ func (w *writer) define(ctx context.Context, statements ...string) error {
 	return nil
 }
 
-// createTable creates the table with the columns from layOut, and returns its definition.
-func (w *writer) createTable(ctx context.Context, key []string) (*table, error) {
-	err := w.define(ctx, fmt.Sprintf("create table if not exists %s (%s, primary key (%s))", w.table.display(),
-		columnDefinitions(w.table.columns), nameList(key)))
+// createMirrored creates the table with the columns from layOut, and returns its definition.
+func (s *Sink) createMirrored(ctx context.Context, w *writer) (*table, error) {
+	key, _ := s.keyConstraint(w.table.tableName)
+	err := w.define(ctx, fmt.Sprintf("create table if not exists %s (%s, %s)", w.table.display(),
+		columnDefinitions(w.table.columns), key))
 	if err != nil {
 		return nil, err
 	}
@@ -252,19 +264,24 @@ func (w *writer) createTable(ctx context.Context, key []string) (*table, error) 
 	return t, err
 }
 
-// alter gives a table the columns from layOut, and a key. If replaces is set, the table has no rows, so its
+// alter gives a table the columns from layOut, and the key. If replaces is set, the table has no rows, so its
 // columns get exactly those types. Otherwise a column that cannot be converted is cleared if the output truncates,
 // and else the error is from connectors.Changed.
-func (w *writer) alter(ctx context.Context, t *table, key []string, replaces, truncates bool) error {
+func (s *Sink) alter(ctx context.Context, w *writer, t *table, replaces, truncates bool) error {
 	var actions []string
+	key := s.Key
+	constraint, isKey := s.keyConstraint(t.tableName)
 	hasKey := hasIndexOn([][]string{t.primary}, key)
+	if s.copiesView() {
+		hasKey = t.primary == nil && hasIndexOn(t.unique, key)
+	}
 	switch {
 	case !replaces && !hasIndexOn(t.unique, key):
 		return mirroring.ErrNewKey
 	case replaces && !hasKey:
 		var names []string
 		err := w.QueryRow(ctx, `select array(select conname::text from pg_constraint
-			where conrelid = $1::bigint::oid and contype = 'p')`, int64(t.oid)).Scan(&names)
+			where conrelid = $1::bigint::oid and `+isKey+")", int64(t.oid)).Scan(&names)
 		if err != nil {
 			return err
 		}
@@ -273,7 +290,7 @@ func (w *writer) alter(ctx context.Context, t *table, key []string, replaces, tr
 		}
 	}
 	for _, c := range t.columns {
-		isInKey := slices.Contains(key, c.name) || (!replaces && slices.Contains(t.primary, c.name))
+		isInKey := (slices.Contains(key, c.name) && !s.copiesView()) || (!replaces && slices.Contains(t.primary, c.name))
 		if c.notNull && !c.hasDefault && !isInKey {
 			actions = append(actions, "alter column "+quoteIfNeeded(c.name)+" drop not null")
 		}
@@ -291,7 +308,7 @@ func (w *writer) alter(ctx context.Context, t *table, key []string, replaces, tr
 		}
 	}
 	if replaces && !hasKey {
-		actions = append(actions, "add primary key ("+nameList(key)+")")
+		actions = append(actions, "add "+constraint)
 	}
 	if actions == nil {
 		return nil

@@ -132,6 +132,11 @@ func (s *Sink) Release(ctx context.Context, req connectors.ReleaseRequest) error
 		}
 		hasMarks = !found.HasOtherWriter
 	}
+	if s.copiesView() {
+		if isHanded, err := s.releaseHandedTable(ctx, req); isHanded || err != nil {
+			return err
+		}
+	}
 	db, err := s.database().connectSink(ctx)
 	if err != nil {
 		return err

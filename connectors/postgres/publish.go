@@ -114,6 +114,9 @@ func (s *Sink) bindOutput(ctx context.Context, w *writer, out connectors.Output)
 // for follow.
 func (s *Sink) write(ctx context.Context, w *writer, tx pgx.Tx, out connectors.Output, text *copyEncoder,
 	last uint64) error {
+	if s.copiesView() {
+		return s.writeView(ctx, w, tx, out, text, last)
+	}
 	columns := text.columns
 	m := &merge{table: w.table, columns: columns, key: s.Key}
 	if err := w.admitWrites(ctx, m.staged()); err != nil {

@@ -28,6 +28,9 @@ import (
 // Only the server knows all types, so rows are tried in a temporary table unless their Arrow types
 // guarantee that they fit.
 func (s *Sink) Refused(ctx context.Context, rows arrow.RecordBatch) (refused []connectors.Refusal, err error) {
+	if s.copiesView() { // Its values come from PostgreSQL, and any row that the table rejects sets the view aside.
+		return refuseAlteredText(rows, nil), nil
+	}
 	err = s.with(ctx, s.connections().others, func(w *writer) (err error) {
 		if err := s.loadTable(ctx, w, rows.Schema()); err != nil {
 			return err

@@ -57,6 +57,8 @@ type writer struct {
 	utf8      bool         // as in destination
 	temporary bool
 	types     map[string]targetColumn // see lookUpType
+
+	handedOver bool // see handoverMarker
 }
 
 // Close implements io.Closer.
@@ -105,6 +107,10 @@ func (s *Sink) with(ctx context.Context, pool *mirroring.Pool[*writer], use func
 			schema, name := splitName(s.Table)
 			w.table = &destination{tableName: tableName{cmp.Or(schema, w.path.creationSchema()), name}}
 			err = w.path.admit(s.Table, w.table.schema)
+			w.handedOver = false
+		}
+		if err == nil && s.copiesView() {
+			err = w.findHandover(ctx)
 		}
 		if err == nil {
 			err = use(w)
@@ -132,9 +138,8 @@ func (s *Sink) loadTable(ctx context.Context, w *writer, rows *arrow.Schema) (er
 	return err
 }
 
-// oidOf returns the OID of a relation in the table's schema, or 0.
-func (w *writer) oidOf(ctx context.Context, name string) (oid uint32, err error) {
-	err = w.QueryRow(ctx, "select coalesce(to_regclass($1)::oid::bigint, 0)", identifier(w.table.schema, name)).
-		Scan(&oid)
+// oidOfOutputs returns the OID of the writer's outputsTable, or 0.
+func (w *writer) oidOfOutputs(ctx context.Context) (oid uint32, err error) {
+	err = w.QueryRow(ctx, "select coalesce(to_regclass($1)::oid::bigint, 0)", w.outputs()).Scan(&oid)
 	return oid, err
 }

@@ -70,7 +70,7 @@ func (r *reporter) waitingOutputs(recopied map[string]bool) (all []*pb.Output) {
 		n, s := r.plan.named[o.Sink], r.stored.named[o.Sink]
 		isPartOfBuild := !o.Closed && o.JobWide && checkpoint.Building(r.manifest, o.Sink)
 		abandonsBuild := isPartOfBuild && (n == nil || r.plan.of(n).stored == nil)
-		abandonsCopy := recopied[o.Sink] || (s != nil && s.IsMirrored() && n == nil)
+		abandonsCopy := recopied[o.Sink] || (s != nil && s.IsMirrorSink() && n == nil)
 		if !abandonsBuild && !abandonsCopy && !abandonsReplacement[o.Sink] {
 			all = append(all, o)
 		}

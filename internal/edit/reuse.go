@@ -152,6 +152,9 @@ func (m *merger) isSameSink(n, s *plan.Node) bool {
 	if n.Kind != s.Kind || !m.isReusable(s) || (n.Sink.EqualsQuery && m.inexact.has(s)) {
 		return false
 	}
+	if n.IsMirrorSink() != s.IsMirrorSink() || (n.IsMirrorSink() && n.Mirror.Copies != s.Mirror.Copies) {
+		return false
+	}
 	// A plain copy has no record of its rows, so only its source can fill another destination.
 	if n.Sink.Identity != s.Sink.Identity && HoldsResult(n) && isPlainCopy(m.stored.skipSteps(s)) && !m.manifest.Cloned {
 		return false

@@ -46,7 +46,7 @@ func (r *reporter) sinks(recopied map[string]bool, kept map[string]*pb.Table) (c
 
 	destinations := slices.Clone(r.manifest.Destinations)
 	for _, n := range slices.Concat(r.stored.Nodes, r.plan.Nodes) {
-		if n.Sink != nil && n.Sink.Identity != "" && !n.IsMirrored() { // the plan records a mirror's destinations
+		if n.Sink != nil && n.Sink.Identity != "" && !n.IsMirrorSink() { // the plan records a mirror's destinations
 			destinations = append(destinations, n.Sink.Identity)
 		}
 	}
@@ -113,6 +113,9 @@ func (r *reporter) sink(n *plan.Node, x *result, waiting []*pb.Output) {
 	}
 	canFollow := connectors.OfSink(n.Impl).Relocatable || len(waiting) == 0
 	switch {
+	case n.IsMirrorSink() && x.rule == built: // The copy supersedes its waiting outputs.
+		r.note(n, "", Changed, "its view is copied to %s", n.Sink.Identity)
+		r.addOutput(n, foreignReplacement)
 	case isNew && len(waiting) > 0:
 		r.note(n, "", Drain, "%s for an earlier sink of this name", pending(waiting, ""))
 	case hasMoved && n.Publishes() && (!canFollow || checkpoint.Unswept(r.manifest)):

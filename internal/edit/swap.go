@@ -140,7 +140,7 @@ func (m *merger) missingFacts(p *merged) (needs Needs) {
 		}
 	}
 	for _, r := range p.results {
-		if _, isAudited := m.facts.Audits[r.node.Name]; !isAudited && m.truncates(p, r) {
+		if _, isAudited := m.facts.Audits[r.node.Name]; !isAudited && m.truncates(p, r) && !r.node.IsMirrorSink() {
 			needs.Audits = append(needs.Audits, p.nodeOf(r.placed))
 		}
 	}
@@ -155,8 +155,12 @@ func (m *merger) hasPublished(sink *plan.Node) bool {
 }
 
 // replacesRows reports whether a sink is built again, although its destination has its earlier rows.
+// A mirror has claimed its destinations, so it replaces whatever they have.
 func (m *merger) replacesRows(r *result) bool {
-	return r.rule == built && r.node.Sink != nil && HoldsResult(r.node) && m.hasPublished(r.node)
+	if r.rule != built || r.node.Sink == nil || !HoldsResult(r.node) {
+		return false
+	}
+	return r.node.IsMirrorSink() || m.hasPublished(r.node)
 }
 
 // truncates reports whether the destination of a sink is emptied when its build ends. Deleting only the

@@ -277,6 +277,10 @@ func Extract(part string, v any) Expr {
 // the type of its second. The parser rejects it, because arbitrary bytes are not valid values of most types.
 const Reinterpret = "$reinterpret"
 
+// Digest is a function for generated plans. It returns 32 hexadecimal digits of the SHA-256 of its arguments'
+// text, which no setting affects. The arguments may have any types, and may be null.
+const Digest = "$digest"
+
 // Assert is the function assert for the filters of generated plans. Its failure stops a job,
 // regardless of the limit for bad rows.
 const Assert = "$assert"

@@ -15,6 +15,9 @@ import (
 type Mirror struct {
 	Name   string        `json:"name"`
 	Tables []MirrorTable `json:"tables,omitempty"` // by schema and name
+	// Views has the views of the database that the mirror copies, in the same order. Its tables then have no
+	// destinations.
+	Views []MirrorTable `json:"views,omitempty"`
 
 	// The other fields are set only if the mirror has no destination, or its job takes client views.
 	connectors.Defaults
@@ -59,6 +62,28 @@ func (d MirrorDefinition) Enum() arrow.DataType {
 	return t
 }
 
+// Copied returns the tables and views that have a destination, or are meant to have one.
+func (m Mirror) Copied() (all []MirrorTable) {
+	for _, t := range m.Tables {
+		if !t.IsOnDemand() {
+			all = append(all, t)
+		}
+	}
+	return append(all, m.Views...)
+}
+
+// ViewBehind returns the copied view whose destination is a given table of the same database.
+func (m Mirror) ViewBehind(schema, table string) (_ MirrorDefinition, ok bool) {
+	for _, v := range m.Views {
+		if v.InSource == (connectors.TableName{Schema: schema, Table: table}) && (v.HandedOver || v.Destination != "") {
+			if d, ok := m.View(v.Schema, v.Table); ok && !v.Dropped {
+				return d, true
+			}
+		}
+	}
+	return MirrorDefinition{}, false
+}
+
 // Table returns the table that has a name, unless it has been dropped.
 func (m Mirror) Table(schema, name string) (_ MirrorTable, ok bool) {
 	for _, t := range m.Tables {
@@ -94,15 +119,14 @@ func (p *Plan) Defaults() connectors.Defaults {
 
 // Warnings describes the tables that are set aside or dropped, and the dropped columns.
 func (m Mirror) Warnings() (all []string) {
-	for _, t := range m.Tables {
+	for _, t := range m.Copied() { // The problem of another table matters only to a statement that reads it.
 		switch {
-		case t.IsOnDemand(): // a problem matters only to a statement that reads the table, which fails
 		case t.Problem != "":
-			all = append(all, fmt.Sprintf("table %s is set aside: %s", t.Name(), t.Problem))
+			all = append(all, fmt.Sprintf("%s %s is set aside: %s", t.Kind(), t.Name(), t.Problem))
 		case t.Dropped && t.Destination != "":
 			// MySQL does not list a table on which the user has no privilege.
-			all = append(all, fmt.Sprintf("table %s has been dropped, excluded or hidden from the user, and its "+
-				"destination keeps its last rows", t.Name()))
+			all = append(all, fmt.Sprintf("%s %s has been dropped, excluded or hidden from the user, and its "+
+				"destination keeps its last rows", t.Kind(), t.Name()))
 		case len(t.DroppedColumns) > 0:
 			all = append(all, fmt.Sprintf("table %s no longer has some columns, which its destination keeps: %s", t.Name(),
 				strings.Join(t.DroppedColumns, ", ")))
@@ -155,6 +179,14 @@ type MirrorTable struct {
 	Definition string        `json:"definition,omitempty"`
 	Copies     int           `json:"copies,omitempty"`
 	Changes    MirrorChanges `json:"changes,omitzero"`
+
+	// The other fields are set only in Mirror.Views. No node has the Source of a view as its name.
+	IsView bool `json:"is_view,omitempty"`
+	// Unbound means that Problem stems from the compiler, so each start compiles the view again.
+	Unbound bool `json:"unbound,omitempty"`
+	// InSource and HandedOver are as in connectors.Inspection.
+	InSource   connectors.TableName `json:"in_source,omitzero"`
+	HandedOver bool                 `json:"handed_over,omitempty"`
 }
 
 // MirrorChanges is the stored form of connectors.MirrorChanges. It says how a destination differs from its table:
@@ -170,6 +202,17 @@ type MirrorChanges struct {
 
 // Name returns the table's name with its schema.
 func (t MirrorTable) Name() string { return t.Schema + "." + t.Table }
+
+// Kind returns "table" or "view".
+func (t MirrorTable) Kind() string {
+	if t.IsView {
+		return "view"
+	}
+	return "table"
+}
+
+// NeedsCompiling reports whether a copied view is active unless its query has a mistake.
+func (t MirrorTable) NeedsCompiling() bool { return t.Active() || t.Unbound }
 
 // Active reports whether the table is being mirrored.
 func (t MirrorTable) Active() bool { return t.Problem == "" && !t.Dropped }
@@ -221,6 +264,7 @@ const (
 	MirrorCatalog MirrorRole = "catalog" // a source without rows, which stands for the whole mirror
 	MirrorCopy    MirrorRole = "copy"    // the source or the sink of a table
 	MirrorQuery   MirrorRole = "query"   // a source from which other operators read a table
+	MirrorView    MirrorRole = "view"    // the sink of a copied view
 )
 
 // MirrorSpec marks a node of a mirror.
@@ -256,6 +300,9 @@ type MirrorListing struct {
 
 // IsMirrored reports whether the node is the source or the sink of a table that a mirror copies.
 func (n *Node) IsMirrored() bool { return n.Mirror != nil && n.Mirror.Role == MirrorCopy }
+
+// IsMirrorSink reports whether the node is the sink of a table or a view that a mirror copies.
+func (n *Node) IsMirrorSink() bool { return n.Mirror != nil && n.Sink != nil }
 
 // IsMirrorCatalog reports whether the node stands for a whole mirror.
 func (n *Node) IsMirrorCatalog() bool { return n.Mirror != nil && n.Mirror.Role == MirrorCatalog }

@@ -32,7 +32,7 @@ func (p *Plan) ChargedResults() map[string][]string {
 }
 
 // ResultNames returns the names by which the user knows the views and sinks, by the names of their
-// nodes. It omits the tables of mirrors.
+// nodes. It omits the sinks of mirrors.
 func (p *Plan) ResultNames() map[string]string {
 	inSQL := map[string]string{} // a node's name cannot have all characters
 	for _, r := range p.Relations {
@@ -43,11 +43,12 @@ func (p *Plan) ResultNames() map[string]string {
 	names := map[string]string{}
 	for _, n := range p.Nodes {
 		switch {
+		case n.IsMirrorSink():
 		case n.View != nil:
 			names[n.Name] = n.View.Name
 		case inSQL[n.Name] != "":
 			names[n.Name] = inSQL[n.Name]
-		case n.Sink != nil && !n.IsMirrored():
+		case n.Sink != nil:
 			names[n.Name] = n.Name
 		}
 	}

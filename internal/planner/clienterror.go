@@ -8,9 +8,11 @@ import (
 	"github.com/sabot-stream/sabot/internal/plan"
 )
 
-// ClientError is a mistake in a statement that a client has added to the job. The job can be compiled without it.
+// ClientError is a mistake in a statement that a client has added to the job, or in a view that a mirror
+// copies. The job can be compiled without it.
 type ClientError struct {
 	Statement plan.Statement
+	Sink      string // of a copied view, which has no statement
 	plan.Refusal
 }
 
@@ -20,14 +22,17 @@ type ClientErrors []ClientError
 func (all ClientErrors) Error() string {
 	var lines []string
 	for _, e := range all {
-		lines = append(lines, fmt.Sprintf("client view %q: %s", e.Statement.Client.View, e.Message))
+		if e.Sink == "" {
+			lines = append(lines, fmt.Sprintf("client view %q: %s", e.Statement.Client.View, e.Message))
+		}
 	}
 	return strings.Join(lines, "\n")
 }
 
 // Reject records the mistake of a client, unless its statement has one.
 func (c *Compilation) Reject(e ClientError) {
-	if !slices.ContainsFunc(c.rejected, func(other ClientError) bool { return other.Statement == e.Statement }) {
+	isSame := func(other ClientError) bool { return other.Statement == e.Statement && other.Sink == e.Sink }
+	if !slices.ContainsFunc(c.rejected, isSame) {
 		c.rejected = append(c.rejected, e)
 	}
 }

@@ -151,6 +151,9 @@ func (c *Compilation) Built(n *plan.Node) *plan.Node { return c.built[n.ID] }
 // DescribeSink sets the options, except for the identity, of the sink that reads the result of a part.
 func (c *Compilation) DescribeSink(result *plan.Node, spec plan.SinkSpec) { c.sinks[result] = spec }
 
+// AddSink adds a sink that the outline lacks, because a part has found the need for it.
+func (c *Compilation) AddSink(sink, rows *plan.Node) { c.appendUntyped(sink, rows) }
+
 // AtEnd adds a function that is called if all parts have been built. The nodes of Plan have their final names then.
 func (c *Compilation) AtEnd(f func()) { c.atEnd = append(c.atEnd, f) }
 

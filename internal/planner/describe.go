@@ -77,13 +77,20 @@ func (g *Graph) Describe() string {
 func (g *Graph) DescribeMirror(name string) string {
 	active, setAside := 0, 0
 	for _, t := range g.Plan.MirrorOf(name).Tables {
-		if t.Problem != "" && !t.IsOnDemand() {
-			setAside++
-		} else if t.Active() {
+		if t.Active() {
 			active++
 		}
 	}
+	for _, t := range g.Plan.MirrorOf(name).Copied() {
+		if t.Problem != "" {
+			setAside++
+		}
+	}
 	text := english.Plural(active, "table", "") + " of " + secret.Redact(g.Plan.Node(name).Source.Identity)
+	if views := g.Plan.MirrorOf(name).Views; views != nil {
+		copied := slices.DeleteFunc(slices.Clone(views), func(v plan.MirrorTable) bool { return !v.Active() })
+		text = english.Plural(len(copied), "view", "") + " over " + text
+	}
 	if g.Plan.Node(name).Mirror.OnDemand {
 		text += ", captured only if a statement reads them"
 	}
@@ -151,7 +158,7 @@ func (g *Graph) Described() (out []*pb.Described) {
 			d.Function, d.NeedsLaterRows = plan.FunctionName(n.Spec.FunctionID()), g.Plan.NeedsLaterRows(n.Spec)
 			_, d.FollowsLog = connectors.AsCapture(n.Spec.Impl)
 			_, rewinds := n.Spec.Impl.(connectors.Rewinder)
-			d.Rewinds = rewinds && !n.Spec.IsMirrored()
+			d.Rewinds = rewinds && !n.Spec.IsMirrorSink()
 			d.Keyed = len(connectors.OfSink(n.Spec.Impl).Key) > 0
 			if n.Out.Columns != nil {
 				d.Columns = n.Out.String()

@@ -18,7 +18,7 @@ import (
 //	source -> column selections -> sink with the table's key
 //
 // Change events may be redelivered, so a source of change events is never a plain copy. Nor is a table whose key
-// must be checked.
+// must be checked, or a view that a mirror copies: a new snapshot must send it only the rows that differ.
 
 // copyPlanner finds the plain copies in a plan.
 type copyPlanner struct {
@@ -100,7 +100,7 @@ func (c *copyPlanner) copies(n *plan.Node, columns map[string]string, path *copy
 			}
 			slices.Sort(key)
 			ok = slices.Equal(key, slices.Sorted(slices.Values(path.key))) && connectors.OfSink(sink.Impl).Truncates &&
-				c.plan.SharesDestination(sink) == nil
+				c.plan.SharesDestination(sink) == nil && !sink.IsMirrorSink()
 		}
 		if !ok {
 			return false

@@ -76,7 +76,8 @@ func WithoutResults(outline *plan.Plan, results []Result) *plan.Plan {
 	out.Nodes = slices.Clone(outline.Nodes)
 	out.Omitted = slices.Clone(outline.Omitted)
 	for _, r := range results {
-		if !r.IsSink { // client views have no nodes in the outline
+		// Client views and the sinks of copied views have no nodes in the outline.
+		if !r.IsSink || outline.Node(r.Name) == nil {
 			out.Omitted = append(out.Omitted, r.Name)
 		}
 	}

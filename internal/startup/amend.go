@@ -193,7 +193,7 @@ func readTables(p *plan.Plan, m plan.Mirror) (tables []plan.MirrorTable) {
 			tables = append(tables, t)
 		}
 	}
-	return tables
+	return append(tables, m.Views...)
 }
 
 // commitAmendment commits the outcomes of requests, and a plan unless that is nil.

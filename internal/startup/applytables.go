@@ -15,7 +15,7 @@ func (a *applier) copiedTables() (sinks []*plan.Node) {
 	last := a.d.last.Manifest
 	isNewRun := last.GetRun() != a.d.Manifest.Run || last.Cloned
 	for _, n := range a.d.Plan.Nodes {
-		if n.IsMirrored() && n.Sink != nil && n.Mirror.Listing != nil && (n.Mirror.Listing.Copy || isNewRun) {
+		if n.IsMirrorSink() && n.Mirror.Listing != nil && (n.Mirror.Listing.Copy || isNewRun) {
 			sinks = append(sinks, n)
 		}
 	}

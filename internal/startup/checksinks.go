@@ -97,7 +97,7 @@ func (c *sinkChecker) checks(names map[string]bool) (all []sinkCheck) {
 	env.Notice = c.env.noticeOnce
 	for _, n := range c.graph.Nodes {
 		_, ok := n.Spec.Impl.(connectors.Inspector)
-		if !ok || n.Spec.Sink == nil || n.Spec.IsMirrored() || (names != nil && !names[n.Spec.Name]) {
+		if !ok || n.Spec.Sink == nil || n.Spec.IsMirrorSink() || (names != nil && !names[n.Spec.Name]) {
 			continue
 		}
 		all = append(all, sinkCheck{group: groupOf(n.Spec.Impl), run: func(ctx context.Context) error {
@@ -204,7 +204,7 @@ func (c *sinkChecker) try(ctx context.Context, changed map[string]bool) (*SinkTr
 func (c *sinkChecker) findUndrained(ctx context.Context) (*edit.Item, error) {
 	for _, n := range c.graph.Nodes {
 		sink, ok := n.Spec.Impl.(connectors.Inspector)
-		if !ok || !n.Spec.Publishes() || n.Spec.IsMirrored() {
+		if !ok || !n.Spec.Publishes() || n.Spec.IsMirrorSink() {
 			continue
 		}
 		checked := schemacodec.Encode(n.In[0].Columns)

@@ -148,7 +148,7 @@ func (c Containment) othersAdvance(manifest *pb.Manifest, failed []*plan.Node) b
 func (c Containment) canBuildLater(manifest *pb.Manifest, n *plan.Node, failed []*plan.Node) bool {
 	isBuilding := checkpoint.Building(manifest, n.Name)
 	switch {
-	case n.IsMirrored():
+	case n.IsMirrorSink():
 		return true // another copy replaces all of its rows
 	case !startsOver(n):
 		return false // it would miss the rows in between

@@ -96,7 +96,7 @@ func FailuresOfRun(manifest *pb.Manifest) []*pb.Result {
 	}
 	neverCopied := map[string]bool{}
 	for _, m := range p.Mirrors {
-		for _, t := range m.Tables {
+		for _, t := range m.Copied() {
 			neverCopied[t.Sink] = t.NeverCopied
 		}
 	}
@@ -250,7 +250,7 @@ func (c Containment) failedRecord(last *pb.Manifest, cause *pb.Rejection, n *pla
 	if cause.Cause == pb.Rejection_CRASHES { // each attempt stalls the other results, so waits are longer
 		r.Failures += checkpoint.MaxCrashes - 1
 	}
-	if n.IsMirrored() {
+	if n.IsMirrorSink() {
 		failure.Error = tableProblem(r, cause)
 	}
 	return r

@@ -38,9 +38,16 @@ func CheckMirror(ctx context.Context, env *Env, intent Intent, p *plan.Plan, man
 		return ErrRelisted
 	}
 	now, err := planner.describe(ctx, m, tables)
+	if err != nil {
+		return err
+	}
 	differs := plan.Hash(now.Defaults, listedDefinitions(now)) != plan.Hash(was.Defaults, listedDefinitions(was))
-	if err == nil && (differs || !maps.Equal(now.Exclusions, was.Exclusions)) {
+	if differs || !maps.Equal(now.Exclusions, was.Exclusions) {
 		return ErrRelisted
+	}
+	views, err := planner.decideViews(ctx, m, now)
+	if err == nil && !slices.EqualFunc(mirror.Describe(name, views).Views, was.Views, isSameTable) {
+		return connectors.ErrReplan
 	}
 	return err
 }
@@ -52,6 +59,9 @@ func isSameTable(now, was plan.MirrorTable) bool {
 		return false
 	}
 	if now.IsOnDemand() && now.Definition != was.Definition { // the plan lists the columns even of an unusable table
+		return false
+	}
+	if now.IsView && (now.Definition != was.Definition || now.Unbound != was.Unbound) {
 		return false
 	}
 	isSameCopy := !now.Active() || (now.Definition == was.Definition && now.Copies == was.Copies)

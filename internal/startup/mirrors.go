@@ -37,6 +37,7 @@ type plannedMirror struct {
 	*mirror.Mirror
 	at        string
 	tables    []mirror.Table
+	views     []mirror.Table
 	described plan.Mirror
 }
 
@@ -69,7 +70,7 @@ func (p *mirrorPlanner) takenFrom(name string) map[string]string {
 		}
 		tables, isPlanned := p.claims[n.Name]
 		if !isPlanned {
-			tables = p.was.MirrorOf(n.Name).Tables
+			tables = p.was.MirrorOf(n.Name).Copied()
 		}
 		for _, t := range tables {
 			if !t.Dropped && t.Destination != "" {
@@ -96,6 +97,10 @@ func planMirrors(ctx context.Context, env *Env, intent Intent, last *pb.Manifest
 		if m.tables, err = p.plan(ctx, m.Mirror); err == nil {
 			m.described, err = p.describe(ctx, m.Mirror, m.tables)
 		}
+		if err == nil {
+			m.views, err = p.decideViews(ctx, m.Mirror, m.described)
+			m.described.Views = mirror.Describe(m.Name, m.views).Views
+		}
 		if err != nil {
 			return nil, fmt.Errorf("mirror %q (%s): %w", n.Name, n.At, err)
 		}
@@ -103,7 +108,7 @@ func planMirrors(ctx context.Context, env *Env, intent Intent, last *pb.Manifest
 			mirror.TraceNames(&m.described, intent.clients.stored)
 		}
 		all = append(all, m)
-		p.claims[m.Name] = m.described.Tables
+		p.claims[m.Name] = m.described.Copied()
 	}
 	return all, nil
 }
@@ -130,7 +135,9 @@ func (p *mirrorPlanner) describe(ctx context.Context, m *mirror.Mirror, tables [
 	if err != nil {
 		return now, err
 	}
-	listed, err := lister.listDefinitions(ctx, definer, p.request(m), earlier)
+	req := p.request(m)
+	req.Matches = m.MatchesDefinition
+	listed, err := lister.listDefinitions(ctx, definer, req, earlier)
 	now.Defaults = listed.Defaults
 	now.Definitions, now.Exclusions = m.Admit(listed.All, was.Exclusions)
 	return now, err
@@ -260,11 +267,9 @@ func (p *mirrorPlanner) request(m *mirror.Mirror) connectors.TablesRequest {
 	return req
 }
 
-// decide compares a listing with the committed plan, and tests the destinations that are new or in doubt.
-func (p *mirrorPlanner) decide(ctx context.Context, m *mirror.Mirror,
-	listed []connectors.ListedTable) ([]mirror.Table, error) {
+// factsOf returns the facts about a mirror that follow from the manifest and the intent.
+func (p *mirrorPlanner) factsOf(m *mirror.Mirror) (mirror.Facts, error) {
 	facts := mirror.Facts{
-		Listed:  listed,
 		Earlier: p.was.MirrorOf(m.Name),
 		Committed: func(source string) *arrow.Schema {
 			if known := knownOf(p.last, source); known != nil {
@@ -276,13 +281,13 @@ func (p *mirrorPlanner) decide(ctx context.Context, m *mirror.Mirror,
 		CopyAll:  slices.Contains(p.intent.Resnapshot, m.Name) || p.last.GetRecovery() != nil,
 		Failed:   map[string]string{},
 		Named:    map[string]bool{},
-		Replaced: p.lostDestinations(ctx, m),
+		Replaced: map[string]bool{},
 		Taken:    p.takenFrom(m.Name),
 		Cloned:   p.last.GetCloned(),
 		Rewound:  p.last.GetRewound(),
 	}
 	for _, name := range p.intent.Resnapshot {
-		if table, ok := strings.CutPrefix(name, m.Name+"."); ok && len(facts.Earlier.Tables) > 0 {
+		if table, ok := strings.CutPrefix(name, m.Name+"."); ok {
 			if t, err := mirror.FindDotted(facts.Earlier, table); err == nil { // resolveResnapshots reports the error
 				facts.Named[t.Source] = true
 			}
@@ -290,7 +295,7 @@ func (p *mirrorPlanner) decide(ctx context.Context, m *mirror.Mirror,
 	}
 	failed, err := LeftOut(p.env.Job.Outline, p.intent, p.last, p.env.Clock.Now())
 	if err != nil {
-		return nil, err
+		return facts, err
 	}
 	for _, r := range failed {
 		facts.Failed[r.Operator] = r.Failure.Error
@@ -307,6 +312,20 @@ func (p *mirrorPlanner) decide(ctx context.Context, m *mirror.Mirror,
 			facts.Replaced[r.Operator] = true
 		}
 	}
+	return facts, nil
+}
+
+// decide compares a listing with the committed plan, and tests the destinations that are new or in doubt.
+func (p *mirrorPlanner) decide(ctx context.Context, m *mirror.Mirror,
+	listed []connectors.ListedTable) ([]mirror.Table, error) {
+	facts, err := p.factsOf(m)
+	if err != nil {
+		return nil, err
+	}
+	facts.Listed = listed
+	if !m.IsOnDemand() { // Otherwise the earlier plan may still have destinations.
+		p.addLostDestinations(ctx, m, facts.Earlier.Tables, facts.Replaced)
+	}
 	var traceErr error
 	facts.Traced = func(t plan.MirrorTable) []connectors.ColumnChange {
 		changes, err := p.traceColumns(ctx, m, t)
@@ -317,14 +336,7 @@ func (p *mirrorPlanner) decide(ctx context.Context, m *mirror.Mirror,
 	if traceErr != nil { // a table that is set aside for lack of an answer would never be traced again
 		return nil, traceErr
 	}
-	if p.env.Store == nil { // without a bucket, the job's own destinations would seem to belong to another run
-		return tables, nil
-	}
-	p.holdBackStuck(ctx, tables)
-	if err := p.checkRejections(ctx, tables); err != nil {
-		return nil, err
-	}
-	return tables, p.admit(ctx, facts, tables)
+	return tables, p.checkDestinations(ctx, facts, tables)
 }
 
 // traceColumns implements mirror.Facts.Traced.

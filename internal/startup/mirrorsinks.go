@@ -22,7 +22,7 @@ import (
 )
 
 // A mirror may have thousands of destinations, so a start checks only those to which it begins a copy. The
-// others are compared with their records when they next get rows, or in turns; see lostDestinations.
+// others are compared with their records when they next get rows, or in turns; see addLostDestinations.
 
 // triedTables is the number of destinations that must fail before a whole mirror counts as broken.
 const triedTables = 16
@@ -43,8 +43,24 @@ func checkTable(ctx context.Context, env *Env, run string, sink *plan.Node, want
 
 // try checks the destination of an active table without changing it.
 func (p *mirrorPlanner) try(ctx context.Context, t *mirror.Table, want connectors.Facts) error {
-	_, err := checkTable(dryrun.With(ctx, nil), p.env, p.last.GetRun(), t.SinkNode(), want)
+	found, err := checkTable(dryrun.With(ctx, nil), p.env, p.last.GetRun(), t.SinkNode(), want)
+	if t.IsView && base.KindOf(err) != base.Retry {
+		t.InSource, t.HandedOver = found.InSource, found.HandedOver
+	}
 	return err
+}
+
+// checkDestinations tests the destinations that are new or in doubt, and sets aside the tables that cannot
+// have theirs.
+func (p *mirrorPlanner) checkDestinations(ctx context.Context, facts mirror.Facts, tables []mirror.Table) error {
+	if p.env.Store == nil { // without a bucket, the job's own destinations would seem to belong to another run
+		return nil
+	}
+	p.holdBackStuck(ctx, tables)
+	if err := p.checkRejections(ctx, tables); err != nil {
+		return err
+	}
+	return p.admit(ctx, facts, tables)
 }
 
 // checkRejections fails unless the destination of some other table works. If all are affected, as by an expired
@@ -59,6 +75,9 @@ func (p *mirrorPlanner) checkRejections(ctx context.Context, tables []mirror.Tab
 		return t.Sink == rejection.Operator && !t.Active()
 	})
 	if rejected < 0 { // it belongs to another mirror, or its new columns may be the remedy
+		return nil
+	}
+	if tables[rejected].IsView { // The job must keep running to report the cause, and to follow a new definition.
 		return nil
 	}
 	// One migration may well have made several destinations fail.
@@ -120,7 +139,7 @@ func (p *mirrorPlanner) admit(ctx context.Context, facts mirror.Facts, tables []
 			continue
 		}
 		if first == nil {
-			first = fmt.Errorf("table %s: %w", tables[i].Name(), err)
+			first = fmt.Errorf("%s %s: %w", tables[i].Kind(), tables[i].Name(), err)
 		}
 		tables[i].SetAside(fmt.Sprintf("%.1000s", strings.ToValidUTF8(secret.Redact(err.Error()), "\uFFFD")))
 	}

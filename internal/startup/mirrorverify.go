@@ -32,15 +32,12 @@ const (
 	verifyTimeout = 5 * time.Second
 )
 
-// lostDestinations returns the sinks of the tables that are due for verification and whose
+// addLostDestinations adds to lost the sinks of the tables or views that are due for verification and whose
 // destination has been dropped or replaced.
-func (p *mirrorPlanner) lostDestinations(ctx context.Context, m *mirror.Mirror) map[string]bool {
-	lost := map[string]bool{}
-	if m.IsOnDemand() { // the earlier plan may still have destinations
-		return lost
-	}
+func (p *mirrorPlanner) addLostDestinations(ctx context.Context, m *mirror.Mirror, copied []plan.MirrorTable,
+	lost map[string]bool) {
 	if p.last == nil || p.intent.StartOver || p.last.Cloned || p.last.Recovery != nil { // all tables are copied anyway
-		return lost
+		return
 	}
 	// Skip tables with a pending output or copy. Publishing it either creates the destination or
 	// reports the loss.
@@ -53,7 +50,7 @@ func (p *mirrorPlanner) lostDestinations(ctx context.Context, m *mirror.Mirror) 
 			waiting[plan.MirrorSinkOf(source.Name)] = true
 		}
 	}
-	quiet := slices.DeleteFunc(slices.Clone(p.was.MirrorOf(m.Name).Tables), func(t plan.MirrorTable) bool {
+	quiet := slices.DeleteFunc(slices.Clone(copied), func(t plan.MirrorTable) bool {
 		return !t.Active() || t.IsOnDemand() || waiting[t.Sink]
 	})
 	first := verifiedAtStart
@@ -77,13 +74,13 @@ func (p *mirrorPlanner) lostDestinations(ctx context.Context, m *mirror.Mirror) 
 	for i, t := range due {
 		if change, ok := errors.AsType[*connectors.ChangeError](errs[i]); ok {
 			lost[t.Sink], again = true, append(again, t.Sink)
-			p.env.noticeOnce(fmt.Sprintf("Warning: mirror %q: table %s must be copied again: %v.", m.Name, t.Name(), change))
+			p.env.noticeOnce(fmt.Sprintf("Warning: mirror %q: %s %s must be copied again: %v.", m.Name, t.Kind(), t.Name(),
+				change))
 		} else if errs[i] != nil {
 			p.env.Log.Warn("cannot verify the destination of a mirrored table", "sink", t.Sink, "error", errs[i])
 		}
 	}
 	turns.repeat(again)
-	return lost
 }
 
 // verify compares the destination of a table with its record.
@@ -118,6 +115,9 @@ func (e *Env) turnsOf(mirror string) *turns {
 	t, _ := e.turns.LoadOrStore(mirror, &turns{next: int(start)})
 	return t.(*turns)
 }
+
+// DoubtDestinations makes the next listing of a mirror verify the destinations of some sinks.
+func (e *Env) DoubtDestinations(mirror string, sinks []string) { e.turnsOf(mirror).repeat(sinks) }
 
 // take returns the tables that are due. The first call selects the given number of tables, and each
 // later call selects one. Tables whose sinks were passed to repeat are due as well.

@@ -33,7 +33,8 @@ func (c *reconciler) reconcile(ctx context.Context) ([]removal, error) {
 	graph, old, manifest := c.graph, c.old, c.manifest
 	var refused []error
 	for _, n := range graph.Nodes {
-		if n.Spec.IsMirrored() { // a copy replaces the rows of its destination
+		if n.Spec.IsMirrorSink() { // a copy replaces the rows of its destination
+			c.beginCopiedView(n)
 			continue
 		}
 		switch result := checkpoint.ResultOf(manifest, n.Spec.Name); {
@@ -59,6 +60,15 @@ func (c *reconciler) reconcile(ctx context.Context) ([]removal, error) {
 	}
 	manifest.Rewound, manifest.VoidOutputs = nil, nil
 	return c.deletions, errors.Join(refused...)
+}
+
+// beginCopiedView makes the first rows of a view replace those in its destination. If the run has state, an
+// edit does that instead.
+func (c *reconciler) beginCopiedView(n *planner.Node) {
+	startsEmpty := c.old.GetRun() != c.manifest.Run || IsEmptied(c.old)
+	if n.Spec.Mirror.Role == plan.MirrorView && startsEmpty {
+		checkpoint.Replace(c.manifest, n.Spec.Name, schemacodec.Encode(n.In[0].Columns), false)
+	}
 }
 
 // newRun truncates a sink's destination if the run replaces earlier output.

@@ -48,7 +48,7 @@ func destinations(p *plan.Plan, deadLetterSink connectors.Sink) (out []destinati
 		}
 	}
 	for _, n := range p.Nodes {
-		if n.Publishes() && !n.IsMirrored() { // the plan records the claims of a mirror
+		if n.Publishes() && !n.IsMirrorSink() { // the plan records the claims of a mirror
 			add(n.Name, n.Impl)
 		}
 	}

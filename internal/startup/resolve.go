@@ -98,7 +98,8 @@ func resolve(ctx context.Context, env *Env, intent Intent, facts *Facts) error {
 			return err
 		}
 		p.Program = outline.Program
-		facts.Resolved, facts.Unbound = withMirrors(p, mirrors), unbound
+		facts.mirrors = recordViews(env, p, mirrors, unbound)
+		facts.Resolved, facts.Unbound = withMirrors(p, facts.mirrors), unbound
 		return nil
 	case ctx.Err() != nil:
 		return context.Cause(ctx)

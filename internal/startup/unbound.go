@@ -121,7 +121,7 @@ func (c Containment) canUnbind(last *pb.Manifest, results []planner.Result) bool
 }
 
 // withoutMistakes returns an outline without the faulty statements of clients, apart from their
-// materialized views, whose errors it returns.
+// materialized views. It returns the errors of these, and of the views that mirrors copy.
 func withoutMistakes(env *Env, outline *plan.Plan, mistakes planner.ClientErrors) (
 	*plan.Plan, map[planner.Result]string) {
 	views := map[planner.Result]string{}
@@ -129,6 +129,8 @@ func withoutMistakes(env *Env, outline *plan.Plan, mistakes planner.ClientErrors
 	outline.Script, outline.Omitted = slices.Clone(outline.Script), slices.Clone(outline.Omitted)
 	for _, m := range mistakes {
 		switch s := m.Statement; {
+		case m.Sink != "":
+			views[planner.Result{Name: m.Sink, IsSink: true}] = checkpoint.StorableError(m.Message)
 		case s.View != "":
 			views[planner.Result{Name: s.View}] = checkpoint.StorableError(m.Message)
 		case s.IsPlainView(): // It stays, and its readers get the error.
@@ -172,7 +174,8 @@ func (a *analysis) blameResults(err error) error {
 	for _, n := range resultsAfter(a.Plan, mistake.Node) {
 		result, _ := planner.ResultOf(n)
 		results[result] = checkpoint.StorableError(mistake.Reason)
-		if !result.IsSink && isFromClient[result.Name] { // The owner cannot correct it in the script.
+		isCopiedView := n.IsMirrorSink() && !n.IsMirrored()
+		if isCopiedView || (!result.IsSink && isFromClient[result.Name]) { // The owner cannot correct it in the script.
 			continue
 		}
 		if n.IsMirrored() || !hasProgress(a.resumed) || !isAsCommitted(last, a.facts.Stored, outline, result) {

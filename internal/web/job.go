@@ -124,7 +124,7 @@ func summaryOf(manifest *pb.Manifest, p *plan.Plan) Summary {
 	rows := countsOf(manifest)
 	for _, n := range p.Nodes {
 		out.EventTime = out.EventTime || n.Time != nil
-		if n.Sink != nil && !n.IsMirrored() {
+		if n.Sink != nil && !n.IsMirrorSink() {
 			out.Sinks++
 		}
 		if n.View != nil {

@@ -21,7 +21,7 @@ func (s *Server) output(r *http.Request) (any, error) {
 	}
 	out := Output{Checkpoint: j.manifest.Epoch, Sinks: []SinkRows{}}
 	for _, n := range l.plan.Nodes {
-		if n.Sink != nil && !n.IsMirrored() { // the manifest keeps no rows of mirrored tables
+		if n.Sink != nil && !n.IsMirrorSink() { // the manifest keeps no rows of mirrored tables
 			out.Sinks = append(out.Sinks, sinkRowsOf(j.manifest, n))
 		}
 	}

@@ -120,7 +120,7 @@ func newResources(cfg Config) *resources {
 		case n.Spec.Publishes():
 			r.out[name], r.sinks[name] = &lane.Counter{}, n.Spec.Impl.(connectors.Sink)
 			r.logs[name] = cfg.Graph.NetColumn(n)
-			if n.Spec.IsMirrored() {
+			if n.Spec.IsMirrorSink() {
 				r.mirrors[name] = n.Spec.Mirror.Name
 			}
 		}

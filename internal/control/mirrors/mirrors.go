@@ -49,6 +49,7 @@ type Mirror struct {
 // Table is the status of a table as of a checkpoint.
 type Table struct {
 	Name    string   `json:"name"` // with its schema
+	IsView  bool     `json:"is_view,omitempty"`
 	State   State    `json:"state"`
 	Done    *float64 `json:"done,omitempty"` // of a copy, from 0 to 1
 	Rows    int64    `json:"rows_read"`      // copied rows and changes
@@ -88,14 +89,7 @@ func Excerpt(manifest *pb.Manifest) []byte {
 	}
 	for k := range planned {
 		m := &planned[k]
-		m.Tables = slices.Clone(m.Tables)
-		for i, t := range m.Tables {
-			m.Tables[i] = plan.MirrorTable{Schema: t.Schema, Table: t.Table, Source: t.Source, Sink: t.Sink,
-				Problem: problemOf(t), Dropped: t.Dropped, DroppedColumns: t.DroppedColumns}
-			if t.Dropped {
-				m.Tables[i].Destination = secret.Redact(t.Destination)
-			}
-		}
+		m.Tables, m.Views = excerptOf(m.Tables), excerptOf(m.Views)
 	}
 	excerpt := plan.Plan{Mirrors: planned}
 	for _, n := range queriedSources(manifest) {
@@ -104,6 +98,18 @@ func Excerpt(manifest *pb.Manifest) []byte {
 	}
 	encoded, _ := json.Marshal(excerpt) // it has just been decoded
 	return encoded
+}
+
+func excerptOf(tables []plan.MirrorTable) (excerpt []plan.MirrorTable) {
+	for _, t := range tables {
+		short := plan.MirrorTable{Schema: t.Schema, Table: t.Table, Source: t.Source, Sink: t.Sink, IsView: t.IsView,
+			Problem: problemOf(t), Dropped: t.Dropped, DroppedColumns: t.DroppedColumns}
+		if t.Dropped {
+			short.Destination = secret.Redact(t.Destination)
+		}
+		excerpt = append(excerpt, short)
+	}
+	return excerpt
 }
 
 // queriedSources returns the sources from which queries read the tables of mirrors.
@@ -136,13 +142,16 @@ func Describe(planned []plan.Mirror, manifest *pb.Manifest, lags map[string]floa
 	p := progressOf(manifest)
 	for _, m := range planned {
 		described := Mirror{Name: m.Name, Counts: map[State]int{}}
-		for _, t := range m.Tables {
+		for _, t := range slices.Concat(m.Views, m.Tables) {
 			if t.Dropped && t.Destination == "" { // the plan has it only to remember its excluded columns
 				continue
 			}
 			source := t.Source
 			if t.IsOnDemand() {
 				source = p.readers[tableName{m.Name, t.Schema, t.Table}]
+			}
+			if m.Views != nil && source == "" { // These include the destinations of the views.
+				continue
 			}
 			table := p.describe(t, source)
 			if lag, known := lags[source]; known && table.State == Following {
@@ -181,7 +190,8 @@ type progress struct {
 	splits    map[string]*pb.Split
 	waiting   map[string]int64
 	locations map[string]string
-	copying   []string // the sources of queries that take a snapshot
+	copying   []string        // the sources of queries that take a snapshot
+	filling   map[string]bool // the sinks of views that wait for all of their rows
 	// readers has a source from which queries read each table. If there are several, one that is copying wins.
 	readers map[tableName]string
 }
@@ -194,9 +204,11 @@ func progressOf(manifest *pb.Manifest) progress {
 	for src, s := range checkpoint.Splits(manifest) {
 		p.splits[src.Name] = s
 	}
+	p.filling = map[string]bool{}
 	for _, o := range manifest.Outputs {
 		rows, _ := checkpoint.SizeOf(o)
 		p.waiting[o.Sink] += rows
+		p.filling[o.Sink] = p.filling[o.Sink] || o.Truncate || o.Copying
 	}
 	for _, d := range manifest.Described {
 		p.locations[d.Name] = d.Location
@@ -225,12 +237,17 @@ func (p progress) describe(t plan.MirrorTable, source string) Table {
 	rows := max(0, split.GetRows()-1) // the first one is the truncation with which a copy begins
 	out := Table{Name: t.Name(), Source: t.Source, Rows: rows, Waiting: min(rows, p.waiting[t.Sink]),
 		Problem: problemOf(t), DroppedColumns: t.DroppedColumns, Destination: p.locations[t.Sink]}
+	if t.IsView {
+		out.IsView, out.Waiting = true, p.waiting[t.Sink]
+	}
 	switch {
 	case t.Problem != "":
 		out.State = SetAside
 	case t.Dropped:
 		out.State, out.DroppedColumns = Dropped, nil
-	case split != nil && split.Copy == pb.TableCopy_COPIED:
+	case t.IsView && p.filling[t.Sink]: // The tables that it reads show the progress.
+		out.State = Copying
+	case t.IsView, split != nil && split.Copy == pb.TableCopy_COPIED:
 		out.State = Following
 	case split.GetCopy() == pb.TableCopy_NEXT_COPY:
 		out.State, out.Done = CopyingAgain, new(split.Done)
@@ -259,10 +276,8 @@ type Owners map[string]string
 func OwnersOf(planned []plan.Mirror) Owners {
 	owners := Owners{}
 	for _, m := range planned {
-		for _, t := range m.Tables {
-			if !t.IsOnDemand() {
-				owners[t.Source], owners[t.Sink] = m.Name, m.Name
-			}
+		for _, t := range m.Copied() {
+			owners[t.Source], owners[t.Sink] = m.Name, m.Name
 		}
 	}
 	return owners

@@ -61,6 +61,8 @@ func findFunction(name string, argTypes []arrow.DataType) (function, bool) {
 	switch name {
 	case plan.Reinterpret:
 		return takes(2, 2, reinterpretOf), true
+	case plan.Digest:
+		return takes(0, many, rowDigestOf), true
 	case plan.Assert:
 		f, ok := findBuiltIn("assert", argTypes)
 		return f.partial(1), ok

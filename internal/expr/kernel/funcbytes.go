@@ -1,8 +1,13 @@
 package kernel
 
 import (
+	"crypto/sha256"
+	"encoding/binary"
+	"encoding/hex"
 	"hash"
 	"math/bits"
+
+	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/arrow/types"
@@ -68,4 +73,26 @@ func countBits(a arguments) (count int64, err error) {
 		count += int64(bits.OnesCount8(b))
 	}
 	return count, nil
+}
+
+// rowDigestOf compiles plan.Digest.
+func rowDigestOf(args []node, argTypes []arrow.DataType) (node, arrow.DataType, error) {
+	for k, t := range argTypes {
+		args[k] = verbatim(args[k], t)
+	}
+	return &rowwise{args, 0, types.Bytes, func(r *rowCall) error {
+		start := len(r.dst)
+		for k, t := range argTypes {
+			length := -1 // The lengths separate the values.
+			if !r.null(k) {
+				length = -len(r.dst)
+				r.dst = types.Describe(t).Format(r.dst, t, r.value(k, t))
+				length += len(r.dst)
+			}
+			r.dst = binary.BigEndian.AppendUint32(r.dst, uint32(length))
+		}
+		sum := sha256.Sum256(r.dst[start:])
+		r.dst = hex.AppendEncode(r.dst[:start], sum[:16])
+		return nil
+	}}, types.String, nil
 }

@@ -63,6 +63,9 @@ type Table struct {
 func (t *Table) SinkNode() *plan.Node {
 	spec := &plan.MirrorSpec{Name: t.mirror, Role: plan.MirrorCopy, Schema: t.Schema, Table: t.Table,
 		Definition: t.Definition, Copies: t.Copies, Changes: t.Changes, Listing: t.Listing}
+	if t.IsView { // The identity of its query covers its definition.
+		spec.Role, spec.Definition = plan.MirrorView, ""
+	}
 	return &plan.Node{Name: t.Sink, Kind: plan.KindSink, Sink: &plan.SinkSpec{Identity: t.Destination}, Mirror: spec, Impl: t.To}
 }
 
@@ -74,8 +77,10 @@ func (t *Table) SetAside(problem string) {
 
 // Postpone withdraws a table that was about to be copied. It keeps its claim on its destination.
 func (t *Table) Postpone(problem string) {
-	t.Problem = problem
-	t.Copies--
+	if !t.Unbound { // Otherwise no copy has been counted.
+		t.Copies--
+	}
+	t.Problem, t.Unbound = problem, false
 	t.Listing, t.To, t.Unclaimed, t.Resumes = nil, nil, false, false
 }
 
@@ -224,7 +229,7 @@ func (m *Mirror) resolveCollisions(tables []Table, taken map[string]string) {
 			switch {
 			case !isTaken:
 				taken[place] = t.Source
-			case t.Active():
+			case t.NeedsCompiling():
 				t.SetAside(fmt.Sprintf("its destination, %s, is already used by %q: rename or exclude one of them, or put {schema} "+
 					"into the destination", t.Destination, other))
 			}
@@ -268,11 +273,15 @@ func (m *Mirror) Keep(earlier plan.Mirror) (tables []Table, ok bool) {
 	return tables, true
 }
 
-// Describe returns the record of the tables for plan.Plan.Mirrors.
+// Describe returns the record of some tables or views for plan.Plan.Mirrors.
 func Describe(name string, tables []Table) plan.Mirror {
 	described := plan.Mirror{Name: name}
 	for _, t := range tables {
-		described.Tables = append(described.Tables, t.MirrorTable)
+		if t.IsView {
+			described.Views = append(described.Views, t.MirrorTable)
+		} else {
+			described.Tables = append(described.Tables, t.MirrorTable)
+		}
 	}
 	return described
 }

@@ -13,7 +13,7 @@ func (m *Mirror) Admit(listed []connectors.Definition, earlier map[string]string
 	admitted []plan.MirrorDefinition, exclusions map[string]string) {
 	exclusions = map[string]string{}
 	for _, d := range listed {
-		if d.IsRelation() && !m.Matches(connectors.TableName{Schema: d.Schema, Table: d.Name}) {
+		if d.IsRelation() && !m.MatchesDefinition(connectors.TableName{Schema: d.Schema, Table: d.Name}) {
 			continue
 		}
 		if d.Owner == "" { // It has no text, and only keeps statements from using another object.

@@ -24,4 +24,6 @@
 //
 // A mirror without a destination is on demand: Expand adds nothing, and only the tables that
 // statements read have sources. The plan lists the others with their columns, for the SQL server.
+//
+// A mirror may copy views of the database instead of its tables; see [Mirror.CopyViews].
 package mirror

@@ -67,6 +67,8 @@ type Mirror struct {
 	to              connectors.MirrorSink // may be nil
 	settings        []settings
 	tables, exclude []pattern
+	views           []pattern // see CopyViews
+	describe        DescribeFunc
 	every           time.Duration
 }
 
@@ -94,9 +96,9 @@ func New(name string, from connectors.Database, to connectors.MirrorSink, o Opti
 	return m, errors.Join(tablesErr, excludeErr, settingsErr, targetErr, verifyErr)
 }
 
-// IsOnDemand reports whether the mirror has no destination, and so captures only the tables that
-// statements read.
-func (m *Mirror) IsOnDemand() bool { return m.to == nil }
+// IsOnDemand reports whether the mirror has no destination for tables, and so captures only those that
+// statements or its views read.
+func (m *Mirror) IsOnDemand() bool { return m.to == nil || m.CopiesViews() }
 
 // Matches reports whether the mirror's patterns select a table.
 func (m *Mirror) Matches(name connectors.TableName) bool {
@@ -155,18 +157,23 @@ func (m *Mirror) SourceOf(t plan.MirrorTable, role plan.MirrorRole) connectors.C
 	return m.From.Mirrored(table)
 }
 
-// SinkOf returns the sink of a table.
+// SinkOf returns the sink of a table or a view.
 func (m *Mirror) SinkOf(t plan.MirrorTable) connectors.Sink {
 	target := connectors.MirrorTarget{Name: nameOf(t), Key: t.Key, Changes: connectors.MirrorChanges(t.Changes)}
+	target.IsView = t.IsView
 	return m.settingsOf(t).to.Mirroring(target)
 }
 
 // Connectors returns a function that finds the connector of a node of the mirror in a stored plan. That
 // fails if the mirror's options give the node another location.
 func (m *Mirror) Connectors(stored *plan.Plan) func(*plan.Node) (any, error) {
-	tables := byName(stored.MirrorOf(m.Name).Tables)
+	tables, views := byName(stored.MirrorOf(m.Name).Tables), byName(stored.MirrorOf(m.Name).Views)
 	return func(n *plan.Node) (any, error) {
-		t := tables[connectors.TableName{Schema: n.Mirror.Schema, Table: n.Mirror.Table}]
+		name := connectors.TableName{Schema: n.Mirror.Schema, Table: n.Mirror.Table}
+		t := tables[name]
+		if n.Mirror.Role == plan.MirrorView {
+			t = views[name]
+		}
 		if n.Sink != nil {
 			if sink := m.SinkOf(t); sink.Capabilities().Location == n.Sink.Identity {
 				return sink, nil

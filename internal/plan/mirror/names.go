@@ -63,8 +63,15 @@ func Find(m plan.Mirror, schema, table string) (plan.MirrorTable, error) {
 }
 
 // FindDotted is like Find for a name that follows the mirror's name on a command line, such as
-// orders or public.orders.
+// orders or public.orders. It also finds copied views, and prefers them to the tables that they fill.
 func FindDotted(m plan.Mirror, name string) (plan.MirrorTable, error) {
+	if view, err := findDotted(plan.Mirror{Name: m.Name, Tables: m.Views}, name); err == nil {
+		return view, nil
+	}
+	return findDotted(m, name)
+}
+
+func findDotted(m plan.Mirror, name string) (plan.MirrorTable, error) {
 	for _, t := range m.Tables {
 		if t.Name() == name || t.Source == m.Name+"."+name {
 			return t, nil

@@ -9,6 +9,9 @@ import (
 // maxUniqueKeys bounds the keys of a node. A chain of one-to-one joins adds one with each table.
 const maxUniqueKeys = 8
 
+// UniqueKeys returns sets of columns in which no two rows of n are equal, unless a source violates its key.
+func UniqueKeys(n *Node) [][]string { return newEstimator().uniqueKeys(n) }
+
 // uniqueKeys returns sets of columns in which no two rows of n are equal. They only guide the choice among
 // equivalent plans, so a source that violates its key cannot cause a wrong result.
 func (s *estimator) uniqueKeys(n *Node) [][]string {

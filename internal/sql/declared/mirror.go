@@ -22,6 +22,7 @@ type Mirror struct {
 	From    connectors.Database
 	To      connectors.MirrorSink // may be nil
 	Options mirror.Options
+	Views   []string // as for mirror.Mirror.CopyViews; nil if it copies tables
 }
 
 // NewMirror decodes the options of a mirror. An error has the type *parser.Error. fakes is nil
@@ -50,6 +51,7 @@ func NewMirror(available frontend.Connectors, text string, c *parser.CreateMirro
 	}
 	fields := frontend.MirrorFields(&m.Options)
 	maps.Copy(fields, frontend.MirrorChangeFields(&m.Options.Changes))
+	maps.Copy(fields, frontend.MirrorViewFields(&m.Views))
 	o.Value("a mirror", o.Tree(c.Start, c.Options)).Decode(fields)
 	for _, clause := range c.Overrides {
 		override := connectors.MirrorOverride{Tables: clause.Tables, Changes: new(m.Options.Changes)}

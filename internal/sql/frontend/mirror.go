@@ -25,6 +25,14 @@ func MirrorFields(o *mirror.Options) option.Fields {
 	}
 }
 
+// MirrorViewFields returns the option that only SQL has, because it takes the SQL compiler.
+func MirrorViewFields(views *[]string) option.Fields {
+	return option.Fields{
+		// Patterns of the form schema.view. The mirror then copies these views of the database, and no table.
+		"views": views,
+	}
+}
+
 // MirrorChangeFields returns the options that SQL has for all tables of a mirror, or for some.
 func MirrorChangeFields(c *connectors.MirrorChanges) option.Fields {
 	return option.Fields{

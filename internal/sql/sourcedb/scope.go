@@ -85,6 +85,10 @@ func (s scope) Relation(name []parser.Ident) (binder.Entry, error) {
 					"which may not select all of its rows and columns", schema, own, owner)
 			}
 		}
+		// The log would deliver the job's own writes only at a later checkpoint, and a cycle would never end.
+		if d, ok := s.mirror.ViewBehind(schema, own); ok {
+			return s.entryOf(d)
+		}
 		if t, ok := s.mirror.Table(schema, own); ok {
 			if !s.within.IsBound {
 				s.uses.AddOpenTable(s.mirror.TargetOf(t))

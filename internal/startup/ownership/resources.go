@@ -48,7 +48,7 @@ func isIdleMirror(p *plan.Plan, n *plan.Node) bool {
 		return false
 	}
 	for _, other := range p.Nodes {
-		if other != n && other.Mirror != nil && other.Mirror.Name == n.Mirror.Name {
+		if other != n && other.Source != nil && other.Mirror != nil && other.Mirror.Name == n.Mirror.Name {
 			return false
 		}
 	}

@@ -140,7 +140,7 @@ func (s *survey) addAll(ctx context.Context) error {
 		if source, ok := n.Impl.(connectors.Releaser); ok && n.Source != nil {
 			s.addNotes(n.Name, connectors.OfSource(source).Location, source, req)
 		} else if n.Publishes() {
-			err = errors.Join(err, s.addSink(ctx, n.Name, n.Impl.(connectors.Sink), n.IsMirrored(), req))
+			err = errors.Join(err, s.addSink(ctx, n.Name, n.Impl.(connectors.Sink), n.IsMirrorSink(), req))
 		}
 	}
 	if sink := s.Program.DeadLetters; sink != nil {

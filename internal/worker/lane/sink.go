@@ -27,7 +27,7 @@ type sinkNode struct {
 	held   *backlog
 	counts counts
 
-	mirrored bool // see plan.Node.IsMirrored
+	mirrored bool // see plan.Node.IsMirrorSink
 }
 
 // pendingRows holds one lane's rows for one sink and snapshot. Its owner releases the batches.

@@ -104,7 +104,7 @@ func (b *builder) target(ctx context.Context, n *planner.Node, l *lane, to map[i
 			slot:     OutputSlot{Sink: spec.Name, Range: l.rangeName(b.set.group)},
 			schema:   n.In[0].Columns,
 			netOp:    b.opt.Graph.NetColumn(n),
-			mirrored: spec.IsMirrored(),
+			mirrored: spec.IsMirrorSink(),
 			held:     l.held,
 		}
 		if s.slot.JobWide = connectors.OfSink(spec.Impl).Transactional; s.slot.JobWide {

@@ -1,0 +1,68 @@
+package startup
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/plan"
+	"github.com/sabot-stream/sabot/internal/plan/mirror"
+	"github.com/sabot-stream/sabot/internal/planner"
+)
+
+// decideViews is like decide for the views that a mirror copies. The listing has the tables and definitions of
+// the next plan.
+func (p *mirrorPlanner) decideViews(ctx context.Context, m *mirror.Mirror, listing plan.Mirror) (
+	[]mirror.Table, error) {
+	if !m.CopiesViews() {
+		return nil, nil
+	}
+	facts, err := p.factsOf(m)
+	if err != nil {
+		return nil, err
+	}
+	if !slices.Contains(p.unreachable, m.Name) {
+		p.addLostDestinations(ctx, m, facts.Earlier.Views, facts.Replaced)
+		views := m.DecideViews(facts, listing)
+		return views, p.checkDestinations(ctx, facts, views)
+	}
+	views := m.DecideViews(facts, listing)
+	for i := range views {
+		if views[i].Unclaimed {
+			views[i].SetAside("the database cannot be reached yet")
+		}
+	}
+	return views, nil
+}
+
+// recordViews returns the mirrors with the compiler's findings on their views, and passes the decisions on to
+// the sinks in p. It removes the views from unbound, because their mirrors have the reasons now.
+func recordViews(env *Env, p *plan.Plan, mirrors []plannedMirror, unbound map[planner.Result]string) []plannedMirror {
+	mirrors = slices.Clone(mirrors)
+	for k := range mirrors {
+		m := &mirrors[k]
+		m.described.Views = slices.Clone(m.described.Views)
+		for i, decided := range m.views {
+			view, result := &m.described.Views[i], planner.Result{Name: decided.Sink, IsSink: true}
+			if sink := p.Node(view.Sink); sink != nil {
+				view.Problem, view.Unbound, view.NeverCopied = "", false, false
+				view.Key = connectors.OfSink(sink.Impl).Key
+				listing := *decided.Listing
+				listing.Columns = sink.Mirror.Listing.Columns
+				sink.Mirror.Listing = &listing
+			} else if why, isUnbound := unbound[result]; isUnbound {
+				view.Problem, view.Unbound, view.NeverCopied = why, true, decided.Unclaimed
+				delete(unbound, result)
+			}
+		}
+		warnings := abridge(plan.Mirror{Views: m.described.Views}.Warnings(), maxWarnings)
+		if m.CopiesViews() && len(m.views) == 0 {
+			warnings = append(warnings, "no view matches yet")
+		}
+		for _, text := range warnings {
+			env.noticeOnce(fmt.Sprintf("Warning: mirror %q: %s.", m.Name, text))
+		}
+	}
+	return mirrors
+}
