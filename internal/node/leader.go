@@ -112,6 +112,7 @@ func (l *leader) run(ctx context.Context, t term, companions ...func(context.Con
 			return nil
 		})
 	}
+	companions = append(companions, l.posters(work, t)...)
 	var running sync.WaitGroup
 	for _, companion := range append(companions, l.host.clock.watch) {
 		running.Go(func() {
