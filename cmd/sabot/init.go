@@ -13,6 +13,7 @@ import (
 
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base/secret"
+	"github.com/sabot-stream/sabot/internal/cli/inplace"
 	"github.com/sabot-stream/sabot/internal/cli/scaffold"
 	"github.com/sabot-stream/sabot/internal/cli/survey"
 )
@@ -21,6 +22,7 @@ type initCmd struct {
 	Dir      string `arg:"" optional:"" default:"." help:"Folder of the project, which also names the job (default: the current folder)."`
 	From     string `help:"Write a job in which SQL clients create views over the database at this postgres:// or mysql:// URL, instead of one that reads sample data. The URL is not stored." env:"-" placeholder:"URL"`
 	Lake     bool   `help:"With --from, copy all tables of the database to Iceberg instead." env:"-"`
+	InPlace  bool   `help:"With --from, write a migration that turns the database's materialized views into tables, and a job for AWS Lambda that keeps them current." env:"-"`
 	Lambda   bool   `help:"With --from, write a Terraform configuration for AWS Lambda instead of one container on ECS." env:"-"`
 	Language string `help:"Language of the job: sql or go (default ${default})." enum:"sql,go" default:"sql" placeholder:"NAME"`
 	Python   bool   `help:"Write a job in SQL that calls functions in a Python module, with tests for pytest." env:"-"`
@@ -32,6 +34,9 @@ type initCmd struct {
 func (c initCmd) Run(ctx context.Context, w io.Writer) error {
 	if c.Lambda && c.From == "" {
 		return usageError("--lambda needs --from")
+	}
+	if c.InPlace {
+		return c.writeInPlace(ctx, w)
 	}
 	if c.Python {
 		return c.writePython(w)
@@ -45,15 +50,7 @@ func (c initCmd) Run(ctx context.Context, w io.Writer) error {
 		return err
 	}
 	c.printCreated(w, files)
-	if origin.LacksCheckout() {
-		purpose := "deploy"
-		if c.Language == string(scaffold.Go) {
-			purpose = "compile"
-		}
-		fmt.Fprintf(w, "\nFound no clone of Sabot. This program is not a release, so you need the clone that it was "+
-			"built from to %s the job.\nPut that clone at %s, or write the project again with --checkout.\n",
-			purpose, filepath.Join(c.Dir, scaffold.DefaultCheckout))
-	}
+	c.printMissingCheckout(w, origin)
 	if database != nil {
 		printSurvey(secret.Writer(w), database, c.Lake)
 	}
@@ -91,6 +88,19 @@ func (c initCmd) printCreated(w io.Writer, files []string) {
 	}
 }
 
+func (c initCmd) printMissingCheckout(w io.Writer, origin scaffold.Origin) {
+	if !origin.LacksCheckout() {
+		return
+	}
+	purpose := "deploy"
+	if c.Language == string(scaffold.Go) {
+		purpose = "compile"
+	}
+	fmt.Fprintf(w, "\nFound no clone of Sabot. This program is not a release, so you need the clone that it was "+
+		"built from to %s the job.\nPut that clone at %s, or write the project again with --checkout.\n",
+		purpose, filepath.Join(c.Dir, scaffold.DefaultCheckout))
+}
+
 // printRunHeading begins the commands that run the job.
 func (c initCmd) printRunHeading(w io.Writer) {
 	fmt.Fprint(w, "\nRun the job:\n\n")
@@ -114,6 +124,74 @@ func (c initCmd) writePython(w io.Writer) error {
 	fmt.Fprint(w, "\nTest it, in a virtual environment:\n\n    pip install pytest\n    pytest\n")
 	_, err = fmt.Fprintln(w, "\nREADME.md says how to read the results, change the code and deploy the job.")
 	return err
+}
+
+// writeInPlace writes a project that keeps the database's materialized views in the database, and prints
+// the next commands.
+func (c initCmd) writeInPlace(ctx context.Context, w io.Writer) error {
+	if c.From == "" {
+		return usageError("--in-place needs --from")
+	}
+	if c.Dbt || c.Python || c.Lake || c.Language != string(scaffold.SQL) {
+		return usageError("--in-place cannot be combined with --lake, --language, --python or --dbt")
+	}
+	job, mirror, err := scaffold.Names(c.Dir)
+	if err != nil {
+		return err
+	}
+	var migration *inplace.Migration
+	database, err := survey.InPlace(ctx, c.From, job, mirror)
+	if err == nil {
+		migration, err = inplace.Plan(ctx, c.From, job, database)
+	}
+	if err != nil {
+		return errors.New(secret.Redact(err.Error()))
+	}
+	if len(migration.Kept) == 0 {
+		printMigration(secret.Writer(w), database, migration)
+		return errors.New("the database has no materialized view that Sabot can keep current, so nothing was written")
+	}
+	origin := c.origin()
+	files, err := scaffold.WriteMirror(c.Dir, origin, database, scaffold.MirrorOptions{OnLambda: true, InPlace: migration})
+	if err != nil {
+		return err
+	}
+	c.printCreated(w, files)
+	c.printMissingCheckout(w, origin)
+	printMigration(secret.Writer(w), database, migration)
+	c.printRunHeading(w)
+	_, err = fmt.Fprintf(w, `    psql OWNER_URL -v ON_ERROR_STOP=1 -f up.sql    # as %s
+    export PGURL=URL    # as in --from
+    sabot run job.sql
+
+README.md says what to change in the application, how to deploy the job, and how to go back.
+`, migration.Runner())
+	return err
+}
+
+// printMigration says which views become tables, and what the database lacks.
+func printMigration(w io.Writer, s *survey.Survey, m *inplace.Migration) {
+	var kept, staying, keySQL []string
+	for _, v := range m.Kept {
+		kept = append(kept, survey.OneLine(v.Name))
+	}
+	for _, v := range m.Staying {
+		staying = append(staying, survey.OneLine(v.Name+": "+v.Problem))
+	}
+	for _, x := range s.SetAside {
+		for _, statement := range x.KeySQL {
+			// up.sql publishes the tables.
+			if s.IsReadByView(x.Table) && !strings.HasPrefix(statement, "alter publication") {
+				keySQL = append(keySQL, statement+";")
+			}
+		}
+	}
+	printList(w, fmt.Sprintf("up.sql turns %d of the database's %s into tables:", len(kept),
+		english.Plural(len(kept)+len(staying), "materialized view", "")), kept)
+	printList(w, "These views stay as they are:", staying)
+	printList(w, "The log has no key for the rows of some tables. To keep their views too, run this SQL, and then "+
+		"sabot init again:", keySQL)
+	printList(w, "The server is not ready for the job:", s.Setup)
 }
 
 // printFirstView prints the commands that start a job without a lake, and give it a view.

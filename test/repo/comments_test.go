@@ -20,7 +20,7 @@ var (
 
 // proper lists names that comments use without meaning Go code.
 var proper = strings.Fields(`
-	ChangelogNormalize CloudWatch DescribeConfigs DuckDB ETag ETags EventBridge FoundationDB GiB GitHub
+	ChangelogNormalize CloudWatch DescribeConfigs DuckDB ETag ETags EventBridge FoundationDB GiB GiST GitHub
 	gRPC HyperLogLog JavaScript KeyedProcessFunction KiB LevelDB LeVeque LocalStack LogAppendTime
 	macOS MapReduce McSherry MiB MillWheel MinIO mTLS NaN NaNs OpenAPI OpenTelemetry OpenTofu PgBouncer MySQL PostgreSQL
 	DBLog InnoDB MariaDB

@@ -201,7 +201,7 @@ func TestHeavyImports(t *testing.T) {
 			"internal/worker/compaction", "internal/worker", "internal/control", "internal/control/savepoint", "test/engine/sim",
 			"internal/node/fanout", "internal/startup", "internal/testutil/runtest", "cmd/sabot", "connectors/kinesis"},
 		"github.com/jackc/pgx": {"connectors/postgres", "examples/follow", "internal/testutil/servertest", "internal/sql/server", "bench/parts/lookups",
-			"bench/workloads/tpcc", "internal/testutil/harm",
+			"bench/workloads/tpcc", "internal/testutil/harm", "internal/cli/inplace",
 			"bench/parts/freshreads"},
 		"github.com/go-mysql-org":       {"connectors/mysql", "internal/testutil/mysqltest"},
 		"github.com/jeroenrinzema":      {"internal/sql/server"},

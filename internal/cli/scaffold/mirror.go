@@ -8,6 +8,7 @@ import (
 
 	"github.com/dustin/go-humanize"
 
+	"github.com/sabot-stream/sabot/internal/cli/inplace"
 	"github.com/sabot-stream/sabot/internal/cli/survey"
 	"github.com/sabot-stream/sabot/internal/expr/strfunc"
 )
@@ -31,6 +32,8 @@ func mirrorName(job string) string {
 type MirrorOptions struct {
 	HasLake  bool // the job copies the tables to Iceberg; otherwise clients create its views
 	OnLambda bool // it is deployed as a function instead of one container
+
+	InPlace *inplace.Migration // if set, the job writes the database's views into its tables instead
 }
 
 // WriteMirror is like Write for a project that mirrors a database. No file has the database's URL.
@@ -44,7 +47,10 @@ func WriteMirror(dir string, origin Origin, s *survey.Survey, o MirrorOptions) (
 		return nil, err
 	}
 	p.OnLambda = o.OnLambda
-	p.Database = &mirrored{Survey: s, Mirror: strfunc.QuoteIdentifier(name), HasLake: o.HasLake}
+	p.Database = &mirrored{Survey: s, Mirror: strfunc.QuoteIdentifier(name), HasLake: o.HasLake, InPlace: o.InPlace}
+	if o.InPlace != nil {
+		return p.write(dir, "mirror", "aws", "inplace")
+	}
 	if !o.HasLake {
 		p.Database.Steps = FirstSteps(p.Name, s)
 		folders := []string{"mirror", "aws", "views"}

@@ -3,10 +3,11 @@
 // package never replaces a file.
 //
 // A project consists of the folders in templates that its language selects, of the folder python,
-// or of the folder mirror and either lake or views. The folder materialized has the database's own
-// views. The folder aws is part of every Terraform configuration, and deploy.tmpl has the sections
-// that the READMEs share. Every file there is a text/template whose name ends in .tmpl, which hides
-// it from the Go and Terraform tools. A configuration comes with a copy of the modules that it uses.
+// or of the folder mirror and one of lake, views and inplace. The folder materialized has the
+// database's own views. The folder aws is part of every Terraform configuration, and deploy.tmpl has
+// the sections that the READMEs share. Every file there is a text/template whose name ends in .tmpl,
+// which hides it from the Go and Terraform tools, and replaces the file of that name from an earlier
+// folder. A configuration comes with a copy of the modules that it uses.
 package scaffold
 
 import (
@@ -24,6 +25,7 @@ import (
 	"strings"
 	"text/template"
 
+	"github.com/sabot-stream/sabot/internal/cli/inplace"
 	"github.com/sabot-stream/sabot/internal/cli/survey"
 	"github.com/sabot-stream/sabot/internal/expr/strfunc"
 	"github.com/sabot-stream/sabot/terraform/modules"
@@ -71,6 +73,8 @@ type mirrored struct {
 	View    *view    // of the script; may be nil
 	Example string   // the folder of some table in the lake; empty if there is none
 	Size    string   // of the tables, for sabot cost
+
+	InPlace *inplace.Migration // nil unless the job keeps the database's views in the database
 }
 
 // Write creates a project in dir, and returns the names of its files, with one name for the folder of

@@ -56,6 +56,8 @@ type Survey struct {
 	// tables. An administrator must then run the statements in Preparation, in order.
 	Publication string
 	Preparation []string
+	// CreatePublication is the statement of Preparation that creates the publication, if it has one.
+	CreatePublication string
 
 	connectors.Defaults
 	Views []*View // see FindViews
@@ -91,6 +93,26 @@ func (s *Survey) Size() (bytes int64) {
 
 // Database lists the tables at a URL, for a mirror with the given name in a job.
 func Database(ctx context.Context, url, job, name string) (*Survey, error) {
+	return database(ctx, url, job, name, exclusionsOf)
+}
+
+// InPlace is like Database followed by FindViews, for a job that keeps the database's own views. It
+// excludes no secrets, because such a job reads only the columns that these views already show or use.
+func InPlace(ctx context.Context, url, job, name string) (*Survey, error) {
+	if scheme, _, _ := strings.Cut(url, "://"); servers[scheme].Connector != "postgres" {
+		return nil, errors.New("--in-place needs a URL such as postgres://USER@HOST/DATABASE")
+	}
+	s, err := database(ctx, url, job, name, unreadableColumnsOf)
+	if err != nil {
+		return nil, err
+	}
+	return s, s.FindViews(ctx, job, name)
+}
+
+// excluder returns what a mirror should not read of a table.
+type excluder func(connectors.ListedTable) []Exclusion
+
+func database(ctx context.Context, url, job, name string, exclude excluder) (*Survey, error) {
 	server, db, err := open(url)
 	if err != nil {
 		return nil, err
@@ -116,13 +138,14 @@ func Database(ctx context.Context, url, job, name string) (*Survey, error) {
 	if preparation != nil {
 		assumePrepared(preparation, listed)
 	}
-	s, err := Listing(server, db, listed)
+	s, err := listing(server, db, listed, exclude)
 	if err != nil {
 		return nil, err
 	}
 	s.Setup = setup.problems
 	if preparation != nil {
 		s.Publication, s.Preparation = preparation.Publication, statementsFor(preparation, s.Tables)
+		s.CreatePublication = preparation.Create
 	}
 	if pg, ok := db.(postgres.Database); ok {
 		req.IsBuiltIn = binder.IsBuiltIn
@@ -200,14 +223,19 @@ func (*findings) Note(string) {}
 
 // Listing proposes a mirror for the tables that a database has listed. It does no I/O.
 func Listing(server Server, db connectors.Database, listed []connectors.ListedTable) (*Survey, error) {
+	return listing(server, db, listed, exclusionsOf)
+}
+
+func listing(server Server, db connectors.Database, listed []connectors.ListedTable, exclude excluder) (
+	*Survey, error) {
 	s, byName := &Survey{Server: server}, map[string]connectors.ListedTable{}
 	var options mirror.Options
 	for _, t := range listed {
 		byName[t.Name.String()] = t
-		if all := patternOf(t.Name.Schema) + ".*"; !slices.Contains(s.Patterns, all) {
+		if all := PatternOf(t.Name.Schema) + ".*"; !slices.Contains(s.Patterns, all) {
 			s.Patterns = append(s.Patterns, all)
 		}
-		for _, x := range exclusionsOf(t) {
+		for _, x := range exclude(t) {
 			s.Exclude, options.Exclude = append(s.Exclude, x), append(options.Exclude, x.Pattern)
 		}
 	}
@@ -260,7 +288,7 @@ func exclusionsOf(t connectors.ListedTable) (all []Exclusion) {
 	if t.Schema == nil {
 		return nil
 	}
-	table := patternOf(t.Name.Schema) + "." + patternOf(t.Name.Table)
+	table := PatternOf(t.Name.Schema) + "." + PatternOf(t.Name.Table)
 	key, _ := connectors.ChangeKey(t.Schema)
 	for _, f := range t.Schema.Fields() {
 		switch {
@@ -268,12 +296,17 @@ func exclusionsOf(t connectors.ListedTable) (all []Exclusion) {
 		case slices.Contains(key, f.Name):
 			return []Exclusion{{table, "its key looks like a secret"}}
 		default:
-			all = append(all, Exclusion{table + "." + patternOf(f.Name), "looks like a secret"})
+			all = append(all, Exclusion{table + "." + PatternOf(f.Name), "looks like a secret"})
 		}
 	}
+	return append(all, unreadableColumnsOf(t)...)
+}
+
+func unreadableColumnsOf(t connectors.ListedTable) (all []Exclusion) {
+	table := PatternOf(t.Name.Schema) + "." + PatternOf(t.Name.Table)
 	for _, column := range slices.Sorted(maps.Keys(t.Unreadable)) {
 		reason := "cannot be read: " + strings.Join(strings.Fields(t.Unreadable[column]), " ")
-		all = append(all, Exclusion{table + "." + patternOf(column), reason})
+		all = append(all, Exclusion{table + "." + PatternOf(column), reason})
 	}
 	return all
 }
@@ -284,8 +317,8 @@ var (
 	unquoted = strings.NewReplacer("${", "$*{", ".", "*", `"`, "*")
 )
 
-// patternOf returns the part of a pattern that matches a name.
-func patternOf(name string) string {
+// PatternOf returns the part of a pattern that matches a name.
+func PatternOf(name string) string {
 	switch {
 	case plainName.MatchString(name):
 		return name

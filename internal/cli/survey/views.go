@@ -34,6 +34,10 @@ type View struct {
 	Statements []string
 	Omitted    []string // the indexes that a job would refuse, with the reasons
 	Keyless    string   // the tables that first need their Finding.KeySQL, separated by commas
+
+	Relation connectors.TableName
+	Tables   []plan.Target // that it reads, at any depth
+	Key      []string      // the columns that the planner has proved unique; nil if it has found none
 }
 
 // ownStatements counts the View.Statements that precede those for indexes.
@@ -42,6 +46,18 @@ const ownStatements = 2
 // UsableViews returns the Views that a job can keep current.
 func (s *Survey) UsableViews() []*View {
 	return slices.DeleteFunc(slices.Clone(s.Views), func(v *View) bool { return v.Problem != "" })
+}
+
+// IsReadByView reports whether one of the UsableViews reads a table, which is named as in a Finding.
+func (s *Survey) IsReadByView(table string) bool {
+	for _, v := range s.UsableViews() {
+		for _, t := range v.Tables {
+			if (connectors.TableName{Schema: t.Schema, Table: t.Name}).String() == table {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // Transactions divides the UsableViews into those that a job should build together. A view that reads more
@@ -68,7 +84,7 @@ func (s *Survey) FindViews(ctx context.Context, job, name string) error {
 		return err
 	}
 	for _, d := range t.listing.Definitions {
-		if all := patternOf(d.Schema) + ".*"; d.IsRelation() && !slices.Contains(s.Patterns, all) {
+		if all := PatternOf(d.Schema) + ".*"; d.IsRelation() && !slices.Contains(s.Patterns, all) {
 			s.Patterns = append(s.Patterns, all)
 		}
 		t.add(d)
@@ -153,34 +169,29 @@ func (t *trial) add(d plan.MirrorDefinition) {
 func (t *trial) viewOf(d plan.MirrorDefinition) *View {
 	schema := strfunc.QuoteIdentifier(d.Schema)
 	name := schema + "." + strfunc.QuoteIdentifier(d.Name)
-	v := &View{Name: oneLine(name), Problem: d.Problem}
+	v := &View{Name: OneLine(name), Problem: d.Problem}
+	v.Relation = connectors.TableName{Schema: d.Schema, Table: d.Name}
 	create := fmt.Sprintf("CREATE MATERIALIZED VIEW %[1]s AS\n%s", name, d.SQL)
 	v.Statements = []string{"CREATE SCHEMA IF NOT EXISTS " + schema, create}
 	v.Statements = append(v.Statements, d.Indexes...)
-	// Once a client sends the query, the job cannot check the privileges of the role that has written it.
-	if len(t.listing.Denied[d.Owner]) > 0 {
-		if _, err := sourcedb.Describe(t.listing, d.Schema, d.Name); err != nil {
-			v.Problem = oneLine(err.Error())
-		}
-	}
-	v.Keyless = oneLine(strings.Join(t.keylessInputs(d), ", "))
-	return v
-}
-
-func (t *trial) keylessInputs(d plan.MirrorDefinition) (names []string) {
-	if t.keyless == nil {
-		return nil
-	}
 	described, err := sourcedb.Describe(t.listing, d.Schema, d.Name)
-	if err != nil { // The compilation reports it.
-		return nil
+	if err != nil {
+		// The compilation reports any other error. But once a client sends the query, the job cannot check
+		// the privileges of the role that has written it.
+		if len(t.listing.Denied[d.Owner]) > 0 {
+			v.Problem = OneLine(err.Error())
+		}
+		return v
 	}
+	v.Tables = described.Tables
+	var keyless []string
 	for _, table := range t.keyless {
-		if slices.Contains(described.Tables, table) {
-			names = append(names, table.Schema+"."+table.Name)
+		if slices.Contains(v.Tables, table) {
+			keyless = append(keyless, table.Schema+"."+table.Name)
 		}
 	}
-	return names
+	v.Keyless = OneLine(strings.Join(keyless, ", "))
+	return v
 }
 
 // compile removes the statements that the job refuses from some views, and reports whether there are any.
@@ -206,9 +217,9 @@ func (t *trial) compile(ctx context.Context, views []*View) (hasRefused bool, _ 
 		v, text := owners[refusal.Position], r.Statements[refusal.Position].Text
 		if i := slices.Index(v.Statements, text); i >= ownStatements {
 			v.Statements = slices.Delete(v.Statements, i, i+1)
-			v.Omitted = append(v.Omitted, oneLine(text+": "+refusal.Message))
+			v.Omitted = append(v.Omitted, OneLine(text+": "+refusal.Message))
 		} else {
-			v.Problem = oneLine(refusal.Message)
+			v.Problem = OneLine(refusal.Message)
 		}
 	}
 	return refusals != nil, err
@@ -241,7 +252,7 @@ func (t *trial) refusalsOf(ctx context.Context, r request.Request) (all []plan.R
 	return all, ctx.Err()
 }
 
-// oneLine keeps a string from ending a comment in SQL, or from controlling a terminal.
-func oneLine(text string) string {
+// OneLine keeps a string from ending a comment in SQL, or from controlling a terminal.
+func OneLine(text string) string {
 	return strings.Join(strings.FieldsFunc(text, func(r rune) bool { return r == ' ' || !unicode.IsPrint(r) }), " ")
 }

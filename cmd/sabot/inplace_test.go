@@ -1,0 +1,38 @@
+package main
+
+import (
+	"os"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/sabot-stream/sabot/internal/testutil/servertest"
+)
+
+// Neither the job's user nor the owner of the views is a superuser.
+func TestInitInPlace(t *testing.T) {
+	db := servertest.StartLatestPostgres(t).Database(t)
+	t.Cleanup(db.DropSlots)
+	db.Exec("create user app; create user job replication", "alter database "+db.Name+" owner to app", "set role app",
+		"create table log (line text); insert into log values ('a'), ('a')",
+		`create schema "Sales"; create materialized view "Sales"."it's a log" as table log`,
+		"create function twice(text) returns text immutable language sql return $1 || $1",
+		"create materialized view lines as select line, count(*) from log group by line")
+	url := strings.Replace(db.URL, "//postgres@", "//job@", 1)
+	t.Setenv("PGURL", url)
+	t.Chdir(t.TempDir())
+	initialize := []string{"init", "shop", "--from", url, "--in-place"}
+	printed := says(t, 1, initialize, "public.lines: it needs a primary key", "nothing was written")
+	db.Exec(regexp.MustCompile(`(?m)^ +alter .*;$`).FindAllString(printed, -1)...)
+	says(t, 0, initialize, "up.sql turns 2 of the database's 2 materialized views")
+	execute := func(file string) {
+		script, err := os.ReadFile(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		db.Exec(string(script))
+	}
+	execute("shop/up.sql")
+	says(t, 1, []string{"init", "again", "--from", url, "--in-place"}, "already has a schema named sabot")
+	execute("shop/down.sql")
+}

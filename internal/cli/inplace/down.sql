@@ -1,0 +1,32 @@
+-- Undoes up.sql: each table that Sabot keeps becomes a materialized view again, with current rows.
+--
+-- Remove the job with sabot rm first, and run this as the role that ran up.sql. If your migration tool
+-- begins a transaction itself, remove BEGIN and COMMIT.
+BEGIN;
+SET LOCAL client_encoding = 'UTF8';
+
+DO $$ BEGIN
+  IF EXISTS (SELECT FROM pg_catalog.pg_replication_slots
+      WHERE database = current_database() AND starts_with(slot_name, {{literal .SlotPrefix}})) THEN
+    RAISE object_in_use USING message = 'the job {{.Job}} still has a replication slot, which would fill the disk',
+      hint = 'Remove the job with sabot rm. If its bucket is gone, drop the slot with pg_drop_replication_slot.';
+  END IF;
+END $$;
+
+-- The tables remain readable while this computes the views.
+CALL sabot.restore_views(job => {{literal .User}}, readable => ARRAY[
+  {{- range $i, $v := .Readable}}{{if $i}}, {{end}}{{literal $v.Name}}{{end}}]::text[]);
+{{with .Revocations}}
+DO {{dollarQuoted (printf "BEGIN IF NOT sabot.is_without_job() THEN\n%sEND IF; END" .)}};
+{{end}}
+-- Without CASCADE, this fails if the application has put anything of its own into these schemas.
+DROP PROCEDURE sabot.refresh, sabot.fill, sabot.compute, sabot.run, sabot.revoke_defaults, sabot.copy_view,
+  sabot.copy_readers, sabot.copy_grants, sabot.copy_properties, sabot.check_replacements, sabot.lock, sabot.exchange,
+  sabot.swap, sabot.restore_views;
+DROP FUNCTION sabot.poll, sabot.is_without_job, sabot.tables, sabot.with_inputs, sabot.obstacle, sabot.text_of,
+  sabot.options_of, sabot.indexes_of, sabot.grants_of, sabot.create_like;
+DROP DOMAIN sabot.readable_table;
+DROP TABLE sabot.views, sabot.sabot_outputs, sabot.replacements;
+DROP SEQUENCE sabot.requests;
+DROP SCHEMA IF EXISTS sabot{{range .Schemas}}, {{definitions . | identifier}}{{end}};
+COMMIT;

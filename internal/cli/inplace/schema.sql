@@ -1,0 +1,216 @@
+-- The schema through which the application and the job talk to each other.
+create schema sabot;
+
+-- The job keeps one row here for each table. A current table includes every transaction that had
+-- committed at current_as_of, when the server's log had reached lsn.
+create table sabot.views (
+  name regclass primary key,
+  state text not null, -- copying, current or set aside
+  reason text,
+  current_as_of timestamptz,
+  lsn pg_lsn,
+  checked_at timestamptz
+);
+
+-- The job records here which of its outputs it has applied.
+create table sabot.sabot_outputs (
+  job text, run text, sink text, range text, number bigint not null, primary key (job, run, sink, range)
+);
+
+-- This table has rows only while a migration replaces relations.
+create table sabot.replacements (original regclass primary key, replacement regclass not null);
+
+-- The job updates sabot.views whenever this sequence advances. If it were logged, advancing it could
+-- give the caller a transaction ID, which sabot.refresh would take for a write.
+create unlogged sequence sabot.requests;
+
+-- Reports whether the session belongs to a database without a job, such as a developer's.
+create function sabot.is_without_job() returns boolean language sql stable set search_path = pg_catalog, pg_temp
+as $$ select coalesce(nullif(current_setting('sabot.without_job', true), '')::boolean, false) $$;
+
+-- Returns the tables that the job may write, with their definitions.
+create function sabot.tables(out name regclass, out definition regclass) returns setof record
+language sql stable set search_path = pg_catalog, pg_temp as $$
+  select t.oid, d.oid
+  from pg_constraint k
+  join pg_class t on t.oid = k.conrelid
+  join pg_namespace s on s.oid = t.relnamespace
+  join pg_namespace ds on ds.nspname = 'sabot_' || s.nspname
+  join pg_class d on d.relnamespace = ds.oid and d.relname = t.relname and d.relkind = 'm'
+  where k.conname = 'kept_by_sabot' and ds.nspowner = (select nspowner from pg_namespace where nspname = 'sabot')
+$$;
+
+-- Returns some relations and all that they read, so that each comes after its inputs. A table reads
+-- its definition. The limit on the depth ends a cycle of plain views.
+create function sabot.with_inputs(relations regclass[]) returns setof regclass
+language sql stable set search_path = pg_catalog, pg_temp as $$
+  with recursive tables as (select * from sabot.tables()), inputs(class, id, depth) as (
+    select 'pg_class'::regclass::oid, unnest(relations)::oid, 0
+    union
+    select input.class, input.id, depth + 1 from inputs i, lateral (
+      select refclassid, refobjid from pg_rewrite w join pg_depend on classid = w.tableoid and objid = w.oid
+        where i.class = 'pg_class'::regclass and ev_class = i.id and ev_type = '1' and refobjid <> i.id
+      union select refclassid, refobjid from pg_depend
+        where i.class = 'pg_proc'::regclass and classid = i.class and objid = i.id
+      union select i.class, definition from tables where i.class = 'pg_class'::regclass and name = i.id
+    ) input(class, id)
+    where depth < 100
+  )
+  select id from inputs where class = 'pg_class'::regclass group by id order by max(depth) desc, id
+$$;
+
+-- Runs a statement that may call the application's functions, whose bodies can rely on the default
+-- search path.
+create procedure sabot.run(statement text) language plpgsql set search_path = pg_catalog, pg_temp as $$
+begin
+  set local search_path to default;
+  execute statement;
+end $$;
+
+-- Computes the definitions of some tables and of their inputs, and copies the rows into the tables.
+create procedure sabot.compute(tables regclass[]) language plpgsql set search_path = pg_catalog, pg_temp as $$
+declare
+  t record;
+  may_write boolean;
+begin
+  for t in
+    select name, definition, relowner::regrole as owner, (select string_agg(quote_ident(attname), ', ')
+      from pg_attribute where attrelid = definition and attnum > 0) as columns
+    from sabot.with_inputs(tables) with ordinality i(input, position)
+    join sabot.tables() on definition = input join pg_class on oid = name order by position
+  loop
+    call sabot.run(format('refresh materialized view %s', t.definition));
+    may_write := has_table_privilege(t.name, 'insert');
+    if not may_write then
+      execute format('grant insert, delete on %s to %s', t.name, t.owner);
+    end if;
+    call sabot.run(format('delete from %s', t.name));
+    call sabot.run(format('insert into %s (%s) select %2$s from %s', t.name, t.columns, t.definition));
+    if not may_write then
+      execute format('revoke insert, delete on %s from %s', t.name, t.owner);
+    end if;
+  end loop;
+end $$;
+
+-- Fills a table, and the tables that it is computed from, in a database without a job. Like REFRESH,
+-- it is for their owner.
+create procedure sabot.fill(view regclass) language plpgsql set search_path = pg_catalog, pg_temp as $$
+declare
+  emptied regclass;
+begin
+  if not exists (select from sabot.tables() where name = view) then
+    raise wrong_object_type using message = format('%s is not a table that Sabot keeps current', view);
+  end if;
+  -- The rows of sabot.views alone prove nothing, because the database may be a copy.
+  if exists (select from pg_replication_slots where database = current_database() and slot_name like 'sabot\_%') then
+    if exists (select from sabot.views where name = view) then
+      raise object_in_use using message = format('cannot fill %s, because a job writes it', view),
+        hint = 'Turn sabot.without_job off, and call sabot.refresh.';
+    end if;
+  end if;
+  call sabot.compute(array[view]);
+  for emptied in select definition from sabot.tables() where definition in (select sabot.with_inputs(array[view])) loop
+    execute format('refresh materialized view %s with no data', emptied);
+  end loop;
+end $$;
+
+-- A SECURITY DEFINER function cannot tell who has called it. But the caller checks the constraints
+-- of the arguments, so a value of this type proves that the caller may read the table.
+create domain sabot.readable_table as regclass check (pg_catalog.has_any_column_privilege(value, 'select'));
+
+-- Returns a table's row of sabot.views, and optionally asks the job to update it.
+create function sabot.poll(view sabot.readable_table, asks boolean) returns sabot.views
+language plpgsql strict security definer set search_path = pg_catalog, pg_temp as $$
+declare
+  progress sabot.views;
+begin
+  select * into progress from sabot.views where name = view;
+  if asks and (found or exists (select from sabot.tables() where name = view)) then
+    if nextval('sabot.requests') = 1 then -- The first call does not change last_value.
+      perform nextval('sabot.requests');
+    end if;
+  end if;
+  return progress;
+end $$;
+
+-- Waits until a table includes every transaction that had committed when the call began, or fails.
+create procedure sabot.refresh(view regclass, timeout interval default '3 minutes')
+language plpgsql set search_path = pg_catalog, pg_temp as $$
+declare
+  began timestamptz;
+  needed pg_lsn;
+  asked timestamptz := '-infinity';
+  asks boolean;
+  progress sabot.views;
+begin
+  if not exists (select from pg_constraint where conrelid = view and conname = 'kept_by_sabot') then
+    raise wrong_object_type using message = format('%s is not a table that Sabot keeps current', view),
+      hint = 'If it is still a materialized view, use REFRESH MATERIALIZED VIEW.';
+  elsif not has_any_column_privilege(view, 'select') then
+    raise insufficient_privilege using message = format('permission denied to refresh %s', view),
+      hint = 'Grant SELECT on the table.';
+  elsif pg_is_in_recovery() then
+    raise read_only_sql_transaction using message = format('cannot refresh %s on a standby', view),
+      hint = 'Call sabot.refresh on the primary.';
+  elsif sabot.is_without_job() then
+    call sabot.fill(view);
+    return;
+  elsif pg_current_xact_id_if_assigned() is not null then
+    raise active_sql_transaction using
+      message = format('cannot refresh %s in a transaction that has written, because the job sees only commits', view),
+      hint = 'Commit first. In a database without a job, set sabot.without_job to on.';
+  elsif current_setting('transaction_isolation') not in ('read committed', 'read uncommitted') then
+    raise active_sql_transaction using
+      message = format('cannot refresh %s in a %s transaction, whose snapshot would not show the new rows', view,
+        upper(current_setting('transaction_isolation'))),
+      hint = 'Call sabot.refresh in a READ COMMITTED transaction.';
+  end if;
+
+  -- Both are needed: the clock can be set back, and so can the log, by a failover or a restore.
+  needed := pg_current_wal_insert_lsn();
+  began := clock_timestamp();
+  loop
+    asks := clock_timestamp() >= asked + interval '1 second';
+    if asks then
+      asked := clock_timestamp();
+    end if;
+    progress := sabot.poll(view, asks);
+    exit when progress.lsn >= needed and progress.current_as_of >= began;
+    if progress.state = 'set aside' and progress.checked_at >= began then
+      raise object_not_in_prerequisite_state using
+        message = format('cannot refresh %s, because the job has set it aside: %s', view, progress.reason);
+    elsif clock_timestamp() - began >= timeout then
+      raise query_canceled using message = format('the job has not brought %s up to date within %s', view, timeout),
+        detail = coalesce('Its state was "' || progress.state || '" at ' || progress.checked_at || '.',
+          'No job has reported on it yet.'),
+        hint = 'Check the job with sabot status. In a database without a job, set sabot.without_job to on.';
+    end if;
+    perform pg_sleep_for(least(interval '10 ms' + (clock_timestamp() - began) / 50, interval '200 ms'));
+  end loop;
+end $$;
+
+-- Makes a new schema and its relations private, whatever the default privileges of their owner are.
+create procedure sabot.revoke_defaults(schema name) language plpgsql set search_path = pg_catalog, pg_temp as $$
+declare
+  statement text;
+begin
+  for statement in
+    select distinct format('revoke all on %s from %s', object, coalesce(nullif(grantee, 0)::regrole::text, 'public'))
+    from pg_namespace s, lateral (select format('schema %I', nspname), nspacl, nspowner
+      union all select oid::regclass::text, relacl, relowner from pg_class where relnamespace = s.oid
+    ) o(object, acl, owner), aclexplode(acl)
+    where nspname = schema and grantee <> owner
+  loop
+    execute statement;
+  end loop;
+end $$;
+
+call sabot.revoke_defaults('sabot');
+
+-- Each routine either runs with the caller's privileges, or checks them.
+grant usage on schema sabot to public;
+grant usage on type sabot.readable_table to public;
+grant execute on all routines in schema sabot to public;
+
+-- A reason can quote the value of a row.
+grant select (name, state, current_as_of, lsn, checked_at) on sabot.views to pg_monitor;
