@@ -165,6 +165,9 @@ type MirrorTarget struct {
 	// If the key is RowID, that is text of the form DIGEST:N. The digest covers the other columns, and N numbers
 	// equal rows from 1 without gaps. A delete then has the values of its row.
 	IsView bool
+	// HandedOver is the last result of Inspection.HandedOver. If the owner has taken the table back since, the
+	// sink must not write to it.
+	HandedOver bool
 }
 
 // MirrorChanges says how the changes of a mirrored table appear at its destination. With the zero value, the

@@ -173,6 +173,14 @@ func (c *checker) checkAll(ctx context.Context) {
 			return err
 		}))
 	}
+	for _, m := range c.plan.Mirrors {
+		if m.Views != nil {
+			c.report.Go(ctx, c.section(c.plan.Node(m.Name)), func(ctx context.Context) error {
+				startup.ReportCopies(ctx, m)
+				return nil
+			})
+		}
+	}
 	nodes := slices.Clone(c.plan.Nodes)
 	if sink := c.env.Job.DeadLetters; sink != nil {
 		nodes = append(nodes, &plan.Node{Name: startup.DeadLetters, Sink: &plan.SinkSpec{}, Impl: sink})

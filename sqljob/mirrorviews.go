@@ -128,7 +128,7 @@ func (v *copiedView) withKey(b *binder.Binder, rows binder.Relation) (binder.Rel
 		}
 	}
 	for _, key := range slices.Concat(v.uniqueKeys, b.ProvenKeys(rows)) {
-		if b.CanBeKey(rows, key) {
+		if !v.Keyless && b.CanBeKey(rows, key) {
 			return rows, key, nil
 		}
 	}

@@ -316,6 +316,7 @@ const (
 	Rejection_LOST_LOG            Rejection_Cause = 10 // like LOST_INPUT, but all tables of a database have lost their position in its log
 	Rejection_DAMAGED_STATE       Rejection_Cause = 11 // an object with the operator's state is missing or corrupt
 	Rejection_CHANGED_DEFINITION  Rejection_Cause = 12 // the database has changed a function, a view or a type that the result depends on
+	Rejection_OMITTED_ROWS        Rejection_Cause = 13 // the query of a view that a mirror copies fails for some rows
 )
 
 // Enum value maps for Rejection_Cause.
@@ -334,6 +335,7 @@ var (
 		10: "LOST_LOG",
 		11: "DAMAGED_STATE",
 		12: "CHANGED_DEFINITION",
+		13: "OMITTED_ROWS",
 	}
 	Rejection_Cause_value = map[string]int32{
 		"OPERATOR":            0,
@@ -349,6 +351,7 @@ var (
 		"LOST_LOG":            10,
 		"DAMAGED_STATE":       11,
 		"CHANGED_DEFINITION":  12,
+		"OMITTED_ROWS":        13,
 	}
 )
 
@@ -11512,13 +11515,13 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\x06replan\x18\xe0\x03 \x01(\bR\x06replan\"<\n" +
 	"\aBacklog\x12\x1a\n" +
 	"\boperator\x18\x01 \x01(\tR\boperator\x12\x15\n" +
-	"\x06age_ms\x18\x02 \x01(\x03R\x05ageMs\"\x95\x03\n" +
+	"\x06age_ms\x18\x02 \x01(\x03R\x05ageMs\"\xa7\x03\n" +
 	"\tRejection\x12\x1a\n" +
 	"\boperator\x18\x01 \x01(\tR\boperator\x12\x14\n" +
 	"\x05error\x18\x02 \x01(\tR\x05error\x12:\n" +
 	"\x05cause\x18\x03 \x01(\x0e2$.sabot.checkpoint.v1.Rejection.CauseR\x05cause\x12\x16\n" +
 	"\x06column\x18\x04 \x01(\tR\x06column\x12\x16\n" +
-	"\x06change\x18\x05 \x01(\tR\x06change\"\xe9\x01\n" +
+	"\x06change\x18\x05 \x01(\tR\x06change\"\xfb\x01\n" +
 	"\x05Cause\x12\f\n" +
 	"\bOPERATOR\x10\x00\x12\x0f\n" +
 	"\vDESTINATION\x10\x01\x12\x17\n" +
@@ -11535,7 +11538,8 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\bLOST_LOG\x10\n" +
 	"\x12\x11\n" +
 	"\rDAMAGED_STATE\x10\v\x12\x16\n" +
-	"\x12CHANGED_DEFINITION\x10\f\"\xf8\x03\n" +
+	"\x12CHANGED_DEFINITION\x10\f\x12\x10\n" +
+	"\fOMITTED_ROWS\x10\r\"\xf8\x03\n" +
 	"\x04Load\x126\n" +
 	"\x06splits\x18\x01 \x03(\v2\x1e.sabot.checkpoint.v1.SplitLoadR\x06splits\x123\n" +
 	"\x05lanes\x18\x02 \x03(\v2\x1d.sabot.checkpoint.v1.LaneLoadR\x05lanes\x12%\n" +

@@ -150,6 +150,9 @@ func (s *Sink) checkFeedback(ctx context.Context, w *writer, input *connectors.M
 		s.connections().isSource.Store(s.URL, same)
 	}
 	switch {
+	case !same.(bool) && w.handedOver: // It may be in a copy of the database, whose application expects its own rows.
+		return invalid("table %s has the constraint %s, but is not in the database that the mirror reads: correct the "+
+			"URL, or drop the constraint", w.table.display(), handoverMarker)
 	case !same.(bool):
 	case s.copiesView():
 		found.InSource, found.HandedOver = name, w.handedOver

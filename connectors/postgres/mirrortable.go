@@ -30,9 +30,12 @@ func (s *Sink) prepareToFollow(ctx context.Context, w *writer, out connectors.Ou
 	if wrong := s.validate(rows); len(wrong) > 0 {
 		return 0, invalid("%s", wrong[0])
 	}
-	if w.handedOver {
+	switch {
+	case w.handedOver != s.mirrored.HandedOver:
+		err = w.errChangedHands()
+	case w.handedOver:
 		err = s.fitHandedTable(ctx, w)
-	} else {
+	default:
 		err = w.createPrerequisites(ctx, hasCaselessKey(rows, s.Key))
 	}
 	if err != nil {

@@ -36,6 +36,12 @@ func (w *writer) findHandover(ctx context.Context) error {
 		Scan(&w.handedOver)
 }
 
+// errChangedHands makes the mirror examine the table again.
+func (w *writer) errChangedHands() error {
+	return connectors.Changed(connectors.Replaced, "table "+w.table.display(),
+		"it has gained or lost the constraint "+handoverMarker)
+}
+
 // findMisfits lists the columns of the view $1.$2 that the table $3 lacks, or has with another type.
 const findMisfits = `
 select v.attname::text, format_type(v.atttypid, v.atttypmod) || case v.attcollation

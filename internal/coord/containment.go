@@ -18,7 +18,15 @@ type Containment interface {
 	// CanContinue reports whether the job can continue from a manifest with a new plan, which
 	// remedies some rejections or omits the results that they fail.
 	CanContinue(manifest *pb.Manifest, rejections []*pb.Rejection) bool
+	// IncompleteViews returns a rejection for each view of a mirror whose destination would lack rows
+	// once a manifest is committed.
+	IncompleteViews(manifest *pb.Manifest) []*pb.Rejection
 }
+
+// incompleteViews is the error for a result of Containment.IncompleteViews.
+type incompleteViews []*pb.Rejection
+
+func (e incompleteViews) Error() string { return e[0].Error }
 
 // operatorError is a permanent error that concerns only the results of one operator.
 type operatorError struct {
@@ -28,8 +36,11 @@ type operatorError struct {
 
 func (e operatorError) Unwrap() error { return e.error }
 
-// rejectionsOf returns the rejection for an operatorError, and nil for any other error.
+// rejectionsOf returns the rejection for an operatorError, those of incompleteViews, and otherwise nil.
 func rejectionsOf(err error) []*pb.Rejection {
+	if views, ok := errors.AsType[incompleteViews](err); ok {
+		return views
+	}
 	failed, ok := errors.AsType[operatorError](err)
 	if !ok {
 		return nil

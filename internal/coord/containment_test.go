@@ -13,6 +13,8 @@ type dispensable struct{}
 
 func (dispensable) ResultsOf(string) []string { return nil }
 
+func (dispensable) IncompleteViews(*pb.Manifest) []*pb.Rejection { return nil }
+
 func (dispensable) CanContinue(*pb.Manifest, []*pb.Rejection) bool { return true }
 
 func TestWorkersThatKeepDyingFailTheBuild(t *testing.T) {

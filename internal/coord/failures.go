@@ -58,6 +58,11 @@ func (m *Machine) tooManyFailing(manifest *pb.Manifest, reports []*pb.Report) er
 			"\nCorrect the rows at their source or fix the job, and start it again. To continue without these rows, " +
 			alternative + "; they are then listed as dead letters until they are corrected."))
 	}
+	if m.set.Containment != nil {
+		if views := m.set.Containment.IncompleteViews(manifest); views != nil {
+			return base.WithKind(base.Invalid, incompleteViews(views))
+		}
+	}
 	return nil
 }
 

@@ -73,6 +73,10 @@ func (d *Driver) complete(m *Machine) {
 	}
 }
 
+// LastSync returns the reply for the latest round of the term that is done, without waiting. It is zero if
+// there is none. Every round covers the input that was committed before Run.
+func (d *Driver) LastSync() SyncReply { return d.completed.Load().reply }
+
 // Sync waits until the serving views include all input that was committed before the call, or for
 // r.Wait. If the term ends first, the error is of kind Retry, and the caller should ask the next
 // leader. Sync is safe for concurrent use, also before Run.

@@ -6,6 +6,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/control/refresh"
 	"github.com/sabot-stream/sabot/internal/plan/mirror"
+	"github.com/sabot-stream/sabot/internal/startup"
 )
 
 // posters returns a companion for each mirror to which a database has handed tables over.
@@ -34,11 +35,11 @@ func (l *leader) posters(ctx context.Context, t term) (companions []func(context
 		}
 		p.Doubt = func(sinks []string) { env.DoubtDestinations(m.Name, sinks) }
 		if l.Flags.UntilIdle {
-			p.Begin(ctx)
+			p.BeginShortRun(ctx, startup.CurrencyCheck(t.start.Plan, m.Name))
 		}
 		companions = append(companions, func(ctx context.Context) error {
 			p.Run(ctx)
-			p.End(ctx)
+			p.End(ctx, t.driver.LastSync())
 			return nil
 		})
 	}

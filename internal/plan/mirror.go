@@ -184,6 +184,8 @@ type MirrorTable struct {
 	IsView bool `json:"is_view,omitempty"`
 	// Unbound means that Problem stems from the compiler, so each start compiles the view again.
 	Unbound bool `json:"unbound,omitempty"`
+	// Keyless means that another key has failed under this definition, so the view gets connectors.RowID.
+	Keyless bool `json:"keyless,omitempty"`
 	// InSource and HandedOver are as in connectors.Inspection.
 	InSource   connectors.TableName `json:"in_source,omitzero"`
 	HandedOver bool                 `json:"handed_over,omitempty"`
@@ -303,6 +305,9 @@ func (n *Node) IsMirrored() bool { return n.Mirror != nil && n.Mirror.Role == Mi
 
 // IsMirrorSink reports whether the node is the sink of a table or a view that a mirror copies.
 func (n *Node) IsMirrorSink() bool { return n.Mirror != nil && n.Sink != nil }
+
+// CopiesView reports whether the node is the sink of a view that a mirror copies.
+func (n *Node) CopiesView() bool { return n.Mirror != nil && n.Mirror.Role == MirrorView }
 
 // IsMirrorCatalog reports whether the node stands for a whole mirror.
 func (n *Node) IsMirrorCatalog() bool { return n.Mirror != nil && n.Mirror.Role == MirrorCatalog }

@@ -207,7 +207,7 @@ func newFailures(outline *plan.Plan, intent Intent, last *pb.Manifest) (failed [
 	var all []*plan.Node
 	causes := map[*plan.Node]*pb.Rejection{}
 	for _, rejection := range slices.Concat(intent.Rejections, intent.remedied) {
-		if rejection.Cause == pb.Rejection_CHANGED_DESTINATION { // the table is copied again at once
+		if rejection.Cause == pb.Rejection_CHANGED_DESTINATION || lacksKey(was, rejection) { // It is copied again at once.
 			continue
 		}
 		if slices.Contains(intent.clients.remedied, rejection) {
@@ -260,8 +260,11 @@ func (c Containment) failedRecord(last *pb.Manifest, cause *pb.Rejection, n *pla
 // shortens the error, because each commit stores it, perhaps for many tables.
 func tableProblem(r *pb.Result, rejection *pb.Rejection) string {
 	reason := "it cannot be copied"
-	if rejection.Cause == pb.Rejection_DESTINATION {
+	switch rejection.Cause {
+	case pb.Rejection_DESTINATION:
 		reason = "its destination has rejected its rows"
+	case pb.Rejection_OMITTED_ROWS:
+		reason = "its query fails for some rows"
 	}
 	return fmt.Sprintf("%s: %.1000s. Fix the cause; the table is copied again at %s, or at once with --resnapshot %s",
 		reason, rejection.Error, checkpoint.RetryAt(r).UTC().Format(time.RFC3339), r.Name)

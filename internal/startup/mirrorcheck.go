@@ -40,10 +40,12 @@ func RehearseMirror(ctx context.Context, env *Env, intent Intent, last *pb.Manif
 	if err != nil {
 		return err
 	}
-	if m.IsOnDemand() {
+	switch {
+	case m.CopiesViews(): // Only the compiler finds all of their problems, so the caller reports these.
+	case m.IsOnDemand():
 		reportOffered(ctx, tables)
-	} else {
-		reportTables(ctx, mirror.Describe(m.Name, tables))
+	default:
+		ReportCopies(ctx, mirror.Describe(m.Name, tables))
 	}
 	for _, text := range warnings {
 		dryrun.Note(ctx, "%s", text)
@@ -66,10 +68,13 @@ func RehearseMirror(ctx context.Context, env *Env, intent Intent, last *pb.Manif
 	return nil
 }
 
-func reportTables(ctx context.Context, m plan.Mirror) {
+// ReportCopies passes the tables or views that a mirror would set aside to the reporter of ctx, and counts the
+// others.
+func ReportCopies(ctx context.Context, m plan.Mirror) {
 	var setAside []plan.MirrorTable
-	active := 0
-	for _, t := range m.Tables {
+	active, kind := 0, "table"
+	for _, t := range m.Copied() {
+		kind = t.Kind()
 		if t.Problem != "" {
 			setAside = append(setAside, t)
 		} else if t.Active() {
@@ -77,19 +82,19 @@ func reportTables(ctx context.Context, m plan.Mirror) {
 		}
 	}
 	for _, t := range setAside[:min(len(setAside), maxReportedTables)] {
-		dryrun.Problem(ctx, fmt.Errorf("table %s would be set aside, unless you exclude it: %s", t.Name(), t.Problem))
+		dryrun.Problem(ctx, fmt.Errorf("%s %s would be set aside, unless you exclude it: %s", kind, t.Name(), t.Problem))
 	}
 	if more := len(setAside) - maxReportedTables; more > 0 {
-		dryrun.Problem(ctx, fmt.Errorf("%s would be set aside too", english.Plural(more, "more table", "")))
+		dryrun.Problem(ctx, fmt.Errorf("%s would be set aside too", english.Plural(more, "more "+kind, "")))
 	}
-	dryrun.Note(ctx, "it would mirror %s", english.Plural(active, "table", ""))
-	m.Tables = slices.DeleteFunc(m.Tables, func(t plan.MirrorTable) bool { return t.Problem != "" })
-	for _, text := range abridge(m.Warnings(), maxReportedTables) {
+	dryrun.Note(ctx, "it would mirror %s", english.Plural(active, kind, ""))
+	rest := plan.Mirror{Tables: slices.DeleteFunc(m.Copied(), func(t plan.MirrorTable) bool { return t.Problem != "" })}
+	for _, text := range abridge(rest.Warnings(), maxReportedTables) {
 		dryrun.Note(ctx, "%s", text)
 	}
 }
 
-// reportOffered is reportTables for a mirror without a destination. An unusable table is only a problem
+// reportOffered is ReportCopies for a mirror without a destination. An unusable table is only a problem
 // for a statement that reads it.
 func reportOffered(ctx context.Context, tables []mirror.Table) {
 	usable, notes := 0, []string(nil)

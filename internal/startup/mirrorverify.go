@@ -26,7 +26,8 @@ import (
 const (
 	// verifiedAtStart is the number of destinations that a process verifies in its first listing.
 	// Later listings verify one each. A Lambda invocation also verifies only one, because
-	// invocations are as frequent as the listings of a long-running process.
+	// invocations are as frequent as the listings of a long-running process. That does not apply to
+	// tables that are handed over, because migrations replace these, and a refresh may be waiting.
 	verifiedAtStart = 50
 	// verifyTimeout bounds the time that unreachable destinations add to a listing.
 	verifyTimeout = 5 * time.Second
@@ -57,7 +58,7 @@ func (p *mirrorPlanner) addLostDestinations(ctx context.Context, m *mirror.Mirro
 	switch {
 	case p.env.DryRun:
 		first = len(quiet)
-	case p.intent.Invocation:
+	case p.intent.Invocation && !slices.ContainsFunc(quiet, func(t plan.MirrorTable) bool { return t.HandedOver }):
 		first = 1
 	}
 	turns := p.env.turnsOf(m.Name)

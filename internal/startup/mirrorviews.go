@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/plan/mirror"
@@ -21,6 +23,10 @@ func (p *mirrorPlanner) decideViews(ctx context.Context, m *mirror.Mirror, listi
 	facts, err := p.factsOf(m)
 	if err != nil {
 		return nil, err
+	}
+	facts.Keyless = map[string]bool{}
+	for _, r := range p.intent.Rejections {
+		facts.Keyless[r.Operator] = facts.Keyless[r.Operator] || lacksKey(p.was, r)
 	}
 	if !slices.Contains(p.unreachable, m.Name) {
 		p.addLostDestinations(ctx, m, facts.Earlier.Views, facts.Replaced)
@@ -65,4 +71,41 @@ func recordViews(env *Env, p *plan.Plan, mirrors []plannedMirror, unbound map[pl
 		}
 	}
 	return mirrors
+}
+
+// IncompleteViews implements coord.Containment. REFRESH fails for a single bad row, and leaves the earlier rows
+// in place. A copied view does the same, because nothing could warn the readers of its destination.
+func (c Containment) IncompleteViews(manifest *pb.Manifest) (all []*pb.Rejection) {
+	if manifest.Transaction != nil { // The rest of the transaction may correct the rows.
+		return nil
+	}
+	hasBadRows := func(o *pb.OperatorCounts) bool { return o.Dead > 0 || len(o.GetFailures().GetCurrent()) > 0 }
+	if !slices.ContainsFunc(manifest.Operators, hasBadRows) {
+		return nil
+	}
+	omissions := checkpoint.OmissionsOf(manifest, c.Plan)
+	for _, n := range c.Plan.Nodes {
+		if !n.CopiesView() || checkpoint.IsCopyingView(manifest, c.Plan, n) {
+			continue
+		}
+		if omitted, _ := omissions.From(n); omitted.Rows > 0 {
+			all = append(all, checkpoint.NewRejection(n.Name, pb.Rejection_OMITTED_ROWS, omitted.Reason))
+		}
+	}
+	return all
+}
+
+// lacksKey reports whether a rejection shows that the key of a copied view in p does not identify its rows, or
+// does not suit its destination. A unique index, for example, accepts any number of nulls.
+func lacksKey(p *plan.Plan, r *pb.Rejection) bool {
+	sink := p.Node(r.Operator)
+	if r.Cause != pb.Rejection_OPERATOR || sink == nil || !sink.CopiesView() {
+		return false
+	}
+	for _, view := range p.MirrorOf(sink.Mirror.Name).Views {
+		if view.Sink == sink.Name {
+			return !slices.Contains(view.Key, connectors.RowID)
+		}
+	}
+	return false
 }

@@ -66,7 +66,7 @@ func (c *reconciler) reconcile(ctx context.Context) ([]removal, error) {
 // edit does that instead.
 func (c *reconciler) beginCopiedView(n *planner.Node) {
 	startsEmpty := c.old.GetRun() != c.manifest.Run || IsEmptied(c.old)
-	if n.Spec.Mirror.Role == plan.MirrorView && startsEmpty {
+	if n.Spec.CopiesView() && startsEmpty {
 		checkpoint.Replace(c.manifest, n.Spec.Name, schemacodec.Encode(n.In[0].Columns), false)
 	}
 }

@@ -174,8 +174,7 @@ func (a *analysis) blameResults(err error) error {
 	for _, n := range resultsAfter(a.Plan, mistake.Node) {
 		result, _ := planner.ResultOf(n)
 		results[result] = checkpoint.StorableError(mistake.Reason)
-		isCopiedView := n.IsMirrorSink() && !n.IsMirrored()
-		if isCopiedView || (!result.IsSink && isFromClient[result.Name]) { // The owner cannot correct it in the script.
+		if n.CopiesView() || (!result.IsSink && isFromClient[result.Name]) { // The owner cannot correct it in the script.
 			continue
 		}
 		if n.IsMirrored() || !hasProgress(a.resumed) || !isAsCommitted(last, a.facts.Stored, outline, result) {

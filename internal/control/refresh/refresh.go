@@ -64,15 +64,22 @@ type Poster struct {
 	Clock clock.Clock
 	Log   *slog.Logger
 
-	board    connectors.Board
-	requests int64     // the last answer of the board
-	asked    time.Time // when that last changed
-	began    time.Time // of the last round
-	listed   time.Time // when a round last listed the database
-	round    *round    // nil unless one is open
-	awaited  [][]claim // by view, oldest first
-	pause    time.Duration
-	doubts   bool // a destination seems lost
+	session
+	asked  time.Time // when the application last asked
+	listed time.Time // when a round last listed the database
+}
+
+// session is the state that belongs to one connection.
+type session struct {
+	board      connectors.Board   // nil: there is no connection
+	requests   int64              // its last answer
+	began      time.Time          // of the last round
+	round      *round             // nil unless one is open
+	beforeTerm *connectors.Moment // see BeginShortRun
+	awaited    [][]claim          // by view, oldest first
+	isPosted   []bool             // by view: it has been posted as current
+	pause      time.Duration      // before the next check of the awaited outputs
+	doubts     bool               // a destination seems lost
 }
 
 // round is a sync that began after a moment.
@@ -109,22 +116,34 @@ func (p *Poster) Run(ctx context.Context) {
 	}
 }
 
-// Begin opens the first round. A short run must call it before its term runs, which might otherwise end first.
-func (p *Poster) Begin(ctx context.Context) {
-	p.listed = p.Clock.Now() // The start has just done that.
+// BeginShortRun precedes Run in a short run, which may end before a round of the Poster. The run is itself a
+// sync, so it suffices to note a moment before the term runs. The start has listed the definitions before that
+// moment, so isCurrent must confirm them. It may be nil.
+func (p *Poster) BeginShortRun(ctx context.Context, isCurrent func(context.Context) bool) {
 	if err := p.beginIfDue(ctx); err != nil {
 		p.disconnect() // Run tries again, and reports the error.
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	if isCurrent == nil || isCurrent(ctx) {
+		p.beforeTerm, p.round = &p.round.at, nil
 	}
 }
 
-// End follows Run. It posts the rounds whose outputs have arrived meanwhile, and closes the board.
-func (p *Poster) End(ctx context.Context) {
+// End follows Run. It posts what has come true meanwhile, given the last round of the term, and closes the board.
+func (p *Poster) End(ctx context.Context, last coord.SyncReply) {
 	defer p.disconnect()
-	if p.board == nil {
-		return
+	if p.beforeTerm != nil && last.Done {
+		for i := range p.Views {
+			if !p.isPosted[i] { // Otherwise the table has a later moment.
+				p.awaited[i] = nil
+				p.await(i, last, *p.beforeTerm)
+			}
+		}
 	}
 	if err := p.post(ctx); err != nil {
-		p.Log.Debug("cannot post the last state of the views", "error", err)
+		p.Log.Warn("cannot post the state of the views to their database", "error", err)
 	}
 }
 
@@ -133,7 +152,7 @@ func (p *Poster) disconnect() {
 	if p.board != nil {
 		p.board.Close()
 	}
-	p.board, p.round, p.awaited, p.began = nil, nil, nil, time.Time{}
+	p.session = session{}
 }
 
 func (p *Poster) isAwaiting() bool {
@@ -172,7 +191,7 @@ func (p *Poster) beginIfDue(ctx context.Context) (err error) {
 		if p.board, err = p.Open(ctx); err != nil {
 			return err
 		}
-		p.awaited = make([][]claim, len(p.Views))
+		p.awaited, p.isPosted = make([][]claim, len(p.Views)), make([]bool, len(p.Views))
 	}
 	requests, err := p.board.Requests(ctx)
 	if err != nil {
@@ -214,17 +233,19 @@ func (p *Poster) continueRound(ctx context.Context) {
 		r.request.Ticket = reply.Ticket
 	default:
 		p.round, p.pause = nil, firstCheck
-		for i, view := range p.Views {
-			if c, ok := claimOf(p.Plan, view, reply, r.at); ok {
-				p.await(i, c)
-			}
+		for i := range p.Views {
+			p.await(i, reply, r.at)
 		}
 	}
 }
 
-// await adds a claim for a view. It keeps the oldest ones, or a table that is always a little behind would
-// never be posted.
-func (p *Poster) await(view int, c claim) {
+// await adds the claim of a completed round for a view. It keeps the oldest claims, or a table that is always a
+// little behind would never be posted.
+func (p *Poster) await(view int, done coord.SyncReply, at connectors.Moment) {
+	c, ok := claimOf(p.Plan, p.Views[view], done, at)
+	if !ok {
+		return
+	}
 	claims := p.awaited[view]
 	if n := len(claims); n == maxAwaited || (n > 0 && claims[n-1].output == c.output) {
 		claims = claims[:n-1]
@@ -249,11 +270,6 @@ func claimOf(p *plan.Plan, view plan.MirrorTable, done coord.SyncReply, at conne
 	}
 	if checkpoint.IsCopyingView(manifest, p, sink) {
 		c.State = connectors.TableCopying
-		return c, true
-	}
-	// REFRESH would fail for such a row, so the table must not pass for the result of its query.
-	if omitted, _ := checkpoint.OmissionsOf(manifest, p).From(sink); omitted.Rows > 0 {
-		c.Reason = "it lacks rows for which its query fails: " + omitted.Reason + ". Correct these rows, or the query"
 		return c, true
 	}
 	c.State, c.isPublished = connectors.TableCurrent, true
@@ -292,6 +308,7 @@ func (p *Poster) post(ctx context.Context) error {
 		for n, c := range slices.Backward(claims) {
 			if c.output <= applied[k] {
 				posts, p.awaited[i] = append(posts, c.Post), claims[n+1:]
+				p.isPosted[i] = c.State == connectors.TableCurrent
 				break
 			}
 			if c.isPublished {

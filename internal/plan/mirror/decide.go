@@ -39,6 +39,8 @@ type Facts struct {
 	Copied, InFirstCopy map[string]bool
 	// Replaced has the sinks whose destinations have been dropped, replaced or restored.
 	Replaced map[string]bool
+	// Keyless has the sinks of the views whose key has just turned out not to identify their rows.
+	Keyless map[string]bool
 	// Taken has the names of the job's other sinks, by their locations in lower case. Decide adds its own.
 	Taken map[string]string
 }

@@ -160,7 +160,7 @@ func (m *Mirror) SourceOf(t plan.MirrorTable, role plan.MirrorRole) connectors.C
 // SinkOf returns the sink of a table or a view.
 func (m *Mirror) SinkOf(t plan.MirrorTable) connectors.Sink {
 	target := connectors.MirrorTarget{Name: nameOf(t), Key: t.Key, Changes: connectors.MirrorChanges(t.Changes)}
-	target.IsView = t.IsView
+	target.IsView, target.HandedOver = t.IsView, t.HandedOver
 	return m.settingsOf(t).to.Mirroring(target)
 }
 
@@ -171,7 +171,7 @@ func (m *Mirror) Connectors(stored *plan.Plan) func(*plan.Node) (any, error) {
 	return func(n *plan.Node) (any, error) {
 		name := connectors.TableName{Schema: n.Mirror.Schema, Table: n.Mirror.Table}
 		t := tables[name]
-		if n.Mirror.Role == plan.MirrorView {
+		if n.CopiesView() {
 			t = views[name]
 		}
 		if n.Sink != nil {

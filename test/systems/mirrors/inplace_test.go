@@ -1,0 +1,302 @@
+package mirrors
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/sabot-stream/sabot/internal/cli/inplace"
+	"github.com/sabot-stream/sabot/internal/cli/survey"
+	"github.com/sabot-stream/sabot/internal/testutil/runtest"
+	"github.com/sabot-stream/sabot/internal/testutil/servertest"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
+	"github.com/sabot-stream/sabot/run"
+)
+
+var refreshes = flag.Int("refreshes", 0, "number of refreshes in each random history; 0 lets the tier choose")
+
+// inPlace is a database whose materialized views have become tables. The role app owns all of its
+// objects, and the job's user is no superuser.
+type inPlace struct {
+	*mirrorRig
+	server  *servertest.Postgres
+	queries map[string]string // of the tables
+}
+
+func newInPlace(t *testing.T, server *servertest.Postgres, setup string) *inPlace {
+	db := server.Database(t)
+	p := &inPlace{mirrorRig: &mirrorRig{from: db}, server: server, queries: map[string]string{}}
+	db.Exec(`do $$ begin create user app; create user keeper replication; exception when duplicate_object
+		or unique_violation then end $$`, "alter database "+db.Name+" owner to app")
+	p.asOwner(store + setup)
+	p.url = strings.Replace(db.URL, "postgres@", "keeper@", 1)
+	found, err := survey.InPlace(t.Context(), p.url, "meters", "shop")
+	if err != nil {
+		t.Fatal(err)
+	}
+	migration, err := inplace.Plan(t.Context(), p.url, "meters", found)
+	if err != nil || migration.Staying != nil {
+		t.Fatalf("some views stay: %+v, %v", migration, err)
+	}
+	up, err := migration.Up()
+	if err != nil {
+		t.Fatal(err)
+	}
+	db.Exec("set role app", up, "reset role")
+	p.define(t, func() string {
+		return fmt.Sprintf(`create mirror shop from (%s, publication = '%s')
+			to (connector = 'postgres', url = '%s', table = 'public.{table}')
+			with (views = array['sabot_public.*'] %s);`, p.source(), migration.Publication, p.url, p.options)
+	})
+	return p
+}
+
+func (p *inPlace) asOwner(sql string) { p.from.Transact("set local role app;" + sql) }
+
+// redefine changes the definition of a table in one migration, together with further statements.
+func (p *inPlace) redefine(table, query, also string) {
+	p.queries[table] = query
+	p.asOwner(fmt.Sprintf("drop materialized view if exists sabot_public.%s; "+
+		"create materialized view sabot_public.%[1]s as %s with no data; %s", table, query, also))
+}
+
+// refresh calls sabot.refresh in a new session. While it waits, it calls meanwhile again and again.
+func (p *inPlace) refresh(table string, meanwhile func()) error {
+	done := make(chan error, 1)
+	go func() {
+		conn, err := pgx.Connect(p.Ctx, p.from.URL)
+		if err == nil {
+			defer conn.Close(context.Background())
+			_, err = conn.Exec(p.Ctx, fmt.Sprintf("call sabot.refresh('%s', '%s')", table, tier.Timeout*2))
+		}
+		done <- err
+	}()
+	var err error
+	tier.Wait(p.T, "the refresh of "+table, func() bool {
+		select {
+		case err = <-done:
+			return true
+		default:
+			meanwhile()
+			return false
+		}
+	}, func() string { return strings.Join(p.from.Rows("table sabot.views"), "\n") })
+	return err
+}
+
+func (p *inPlace) expectCurrent(table string, meanwhile func()) {
+	p.T.Helper()
+	if err := p.refresh(table, meanwhile); err != nil {
+		p.T.Fatal(err)
+	}
+	if d := differsFromQuery(p.from, table, p.queries[table]); d != "" {
+		p.T.Fatal(d)
+	}
+}
+
+// After each refresh, a table equals its query. Meanwhile no reader ever sees a part of a transaction, or of a copy.
+func TestRefreshThroughRandomFaults(t *testing.T) {
+	tier.Integration(t)
+	t.Parallel()
+	for _, mode := range []string{"long", "invocations", "cluster"} {
+		t.Run(mode, func(t *testing.T) {
+			if mode == "cluster" {
+				tier.Full(t)
+			}
+			t.Parallel()
+			start := servertest.StartPostgres
+			if mode == "long" {
+				start = servertest.StartLatestPostgres
+			}
+			p := newInPlace(t, start(t), createShapes("public")+
+				"create view large as table grouped; create materialized view stacked as select sum(n) as n from large")
+			for name, shape := range shapes {
+				p.queries[name] = shape.query
+			}
+			p.queries["stacked"] = "select count(*)::numeric as n from orders"
+			(&refreshTrial{newDeployment(p.mirrorRig, uint64(*runtest.FirstSeed), mode), p}).play()
+		})
+	}
+}
+
+type refreshTrial struct {
+	*deployment
+	db *inPlace
+}
+
+func (m *refreshTrial) play() {
+	stop := m.watchTotal()
+	defer stop()
+	m.start()
+	faults := []func(){m.restart, m.loseSlot, m.redefine, m.replaceTable, m.failOver}
+	count := *refreshes
+	if count == 0 {
+		count = tier.Scale(20, 200)
+	}
+	tables := slices.Sorted(maps.Keys(m.db.queries))
+	for i := range count {
+		m.write()
+		if n := i / 4; i%4 == 1 && n < len(faults) {
+			faults[n]()
+		} else if m.r.IntN(20) == 0 { // The job backs off if it loses its log again and again.
+			[]func(){m.restart, m.redefine, m.replaceTable}[m.r.IntN(3)]()
+		}
+		m.db.expectCurrent(tables[m.r.IntN(len(tables))], m.keepRunning)
+	}
+	for _, table := range tables {
+		m.db.expectCurrent(table, m.keepRunning)
+	}
+}
+
+// keepRunning plays the schedule of a function.
+func (m *refreshTrial) keepRunning() {
+	if leader := m.processes[0]; !leader.Running() {
+		if m.mode != "invocations" || leader.Err != nil {
+			m.T.Fatalf("the job has ended with %v", leader.Err)
+		}
+		m.start()
+	}
+}
+
+// write changes some rows, but not the sum of all orders.
+func (m *refreshTrial) write() {
+	a, b, n := 1+m.r.IntN(60), 1+m.r.IntN(60), m.r.IntN(10)
+	for range 1 + m.r.IntN(3) {
+		m.from.Transact([]string{
+			fmt.Sprintf("update orders set cents = cents + %d where id = %d; update orders set cents = cents - %[1]d "+
+				"where id = %[3]d", n, a, b),
+			fmt.Sprintf("update orders set customer = nullif(%d, 0), weight = nullif(%[1]d %% 3, 0) where id %% 7 = %d", n, a%7),
+			fmt.Sprintf("update customers set city = nullif('city%d', 'city0') where id = %d", n%3, a%8),
+			fmt.Sprintf("insert into orders select max(id) + 1, %d, 0, 'small' from orders", n),
+			fmt.Sprintf("delete from orders where id > 60 and id %% 3 = %d", n%3),
+		}[m.r.IntN(5)])
+	}
+}
+
+// watchTotal reads the tables that have the sum of all orders, until stop is called.
+func (m *refreshTrial) watchTotal() (stop func()) {
+	ctx, cancel := context.WithCancel(m.Ctx)
+	var watching sync.WaitGroup
+	url := m.from.URL
+	watching.Go(func() {
+		for ctx.Err() == nil {
+			conn, err := pgx.Connect(ctx, url)
+			for err == nil { // Otherwise the server is failing over.
+				var sums string
+				err = conn.QueryRow(ctx, `select concat_ws(' ', (select sum(cents) from total), (select sum(cents) from indexed),
+					(select sum(cents) from grouped)) from pg_sleep(0.01)`).Scan(&sums)
+				if err == nil && sums != "6000 6000 6000" {
+					m.T.Errorf("a reader has seen the sums %q", sums)
+					return
+				}
+				if err != nil {
+					conn.Close(context.Background())
+				}
+			}
+		}
+	})
+	return func() {
+		cancel()
+		watching.Wait()
+	}
+}
+
+func (m *refreshTrial) restart() {
+	m.kill()
+	m.write()
+	m.start()
+}
+
+func (m *refreshTrial) loseSlot() {
+	m.from.DropSlots()
+	m.write()
+}
+
+func (m *refreshTrial) redefine() {
+	query := fmt.Sprintf("select id + %d as next, cents from orders", m.r.IntN(100))
+	m.db.redefine("indexed", query, "")
+	m.db.expectCurrent("indexed", m.keepRunning)
+}
+
+// replaceTable puts an empty table in the place of one whose rows never change.
+func (m *refreshTrial) replaceTable() {
+	m.db.asOwner(`drop table constant; create table constant (one int, constraint kept_by_sabot check (true));
+		grant select, insert, update, delete on constant to keeper`)
+	m.db.expectCurrent("constant", m.keepRunning)
+}
+
+// failOver promotes a copy of the server that lacks the last writes, of the application and of the job.
+func (m *refreshTrial) failOver() {
+	standby := m.db.server.Standby(m.T)
+	standby.Stop()
+	m.write()
+	m.db.expectCurrent("indexed", m.keepRunning)
+	if m.mode == "invocations" { // An invocation fails while its database is down.
+		m.kill()
+		defer m.start()
+	}
+	m.db.server.Stop()
+	standby.Replace(m.T, m.db.server)
+	m.db.server = standby
+}
+
+func TestRefreshSaysWhyAViewIsSetAside(t *testing.T) {
+	tier.Integration(t)
+	t.Parallel()
+	const good = "select id, cents from orders"
+	p := newInPlace(t, sharedPostgres.Get(t), "create materialized view v as "+good)
+	t.Cleanup(p.from.DropSlots)
+	job := p.background(run.Run)
+	running := func() {
+		if !job.Running() {
+			t.Fatalf("the job has ended with %v", job.Err)
+		}
+	}
+	for _, c := range []struct{ query, also, reason string }{
+		{"select id, (random() * 10)::int as cents from orders", "", "random"},
+		{"select id, 100 / (id - 50) as cents from orders", "", "division by zero"},
+		{"select id, cents::bigint from orders", "", "alter table public.v alter column cents type bigint"},
+		{"select id, cents, size from orders", "", "alter table public.v add column size public.size"},
+		{good, "drop materialized view sabot_public.v", "has been dropped"},
+	} {
+		p.redefine("v", c.query, c.also)
+		if err := p.refresh("v", running); err == nil || !strings.Contains(err.Error(), c.reason) {
+			t.Errorf("%s: the refresh has ended with %v, want %q", c.query, err, c.reason)
+		}
+		if state := p.from.Rows("select state::name = 'set aside' from sabot.views"); !slices.Equal(state, []string{"t"}) {
+			t.Errorf("%s: sabot.views has %q", c.query, p.from.Rows("table sabot.views"))
+		}
+		p.redefine("v", good, "update orders set cents = cents + 1")
+		p.expectCurrent("v", running)
+	}
+	p.redefine("v", "select id, cents, size from orders", "alter table v add size size")
+	p.expectCurrent("v", running)
+}
+
+func TestTableThatIsTakenBackStaysAsItIs(t *testing.T) {
+	tier.Integration(t)
+	t.Parallel()
+	p := newInPlace(t, sharedPostgres.Get(t), "create materialized view v as select id from orders")
+	t.Cleanup(p.from.DropSlots)
+	p.run()
+	p.from.Exec("alter table v owner to keeper; grant create on schema public to keeper")
+	p.redefine("v", "select id from orders where id < 5", "")
+	p.from.Exec("alter table v drop constraint kept_by_sabot")
+	p.run()
+	if d := differsFromQuery(p.from, "v", "select id from orders"); d != "" || p.view("v").Active() {
+		t.Errorf("%s\n%+v", d, p.view("v"))
+	}
+	p.from.Exec("alter table v add constraint kept_by_sabot check (true)")
+	p.redefine("v", "select id, size from orders where id < 5", "") // The job owns the table, so it adds the column.
+	p.run()
+	if d := differsFromQuery(p.from, "v", p.queries["v"]); d != "" {
+		t.Errorf("%s\n%+v", d, p.view("v"))
+	}
+}
