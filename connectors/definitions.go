@@ -7,8 +7,8 @@ import (
 
 // Configurable is a Database with settings that can change the value of an expression.
 type Configurable interface {
-	// Settings returns those of a new session of the job's user.
-	Settings(ctx context.Context) (Settings, error)
+	// Settings returns those of a new session of the job's user, and its Defaults.SearchPath.
+	Settings(ctx context.Context) (_ Settings, searchPath []string, _ error)
 }
 
 // Settings holds the settings of a database that can change a value, in the terms of PostgreSQL.

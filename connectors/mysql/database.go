@@ -82,14 +82,14 @@ func (d Database) Tables(ctx context.Context, req connectors.TablesRequest) ([]c
 
 // Settings implements connectors.Configurable. Only the time zone matters, because Sabot's SQL is not MySQL's.
 // TestEverySettingIsClassified says why the other settings do not.
-func (d Database) Settings(ctx context.Context) (connectors.Settings, error) {
+func (d Database) Settings(ctx context.Context) (connectors.Settings, []string, error) {
 	conn, err := d.table(connectors.TableName{}).address.Connect(ctx)
 	if err != nil {
-		return connectors.Settings{}, err
+		return connectors.Settings{}, nil, err
 	}
 	defer conn.Close()
 	zone, err := conn.DefaultZone()
-	return connectors.Settings{TimeZone: zone}, err
+	return connectors.Settings{TimeZone: zone}, nil, err
 }
 
 // Mirrored implements connectors.Database.

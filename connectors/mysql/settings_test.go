@@ -41,7 +41,7 @@ func TestDefaultTimeZone(t *testing.T) {
 	defer db.Exec("set global time_zone = default")
 	for zone, want := range map[string]string{"+00:00": "", "+09:00": "<+09:00>-09:00", "-03:30": "<-03:30>+03:30"} {
 		db.Exec("set global time_zone = '" + zone + "'")
-		if got, err := (mysql.Database{URL: db.URL}).Settings(t.Context()); got.TimeZone != want || err != nil {
+		if got, _, err := (mysql.Database{URL: db.URL}).Settings(t.Context()); got.TimeZone != want || err != nil {
 			t.Errorf("%s: got %q, %v; want %q", zone, got.TimeZone, err, want)
 		}
 	}

@@ -86,13 +86,13 @@ func (own ownSettings) unusual() (s connectors.Settings) {
 }
 
 // Settings implements connectors.Configurable.
-func (d Database) Settings(ctx context.Context) (connectors.Settings, error) {
+func (d Database) Settings(ctx context.Context) (connectors.Settings, []string, error) {
 	server := d.source(connectors.MirroredTable{}).database()
 	server.readsSettings = true
 	db, err := server.connect(ctx)
 	if err != nil {
-		return connectors.Settings{}, err
+		return connectors.Settings{}, nil, err
 	}
 	defer release(db)
-	return ownSettingsOf(db).unusual(), nil
+	return ownSettingsOf(db).unusual(), pathOf(db).schemas, nil
 }

@@ -29,6 +29,8 @@ type Discovery struct {
 	OnlyEdits bool
 	// IsCurrent is a cheap check that may be nil. If it returns true, a sync without an edit needs no listing.
 	IsCurrent func(ctx context.Context) bool
+	// HasSameDefaults is like IsCurrent, for SyncRequest.Defaults. It is nil if the source has no defaults.
+	HasSameDefaults func(ctx context.Context) bool
 	// List enumerates the existing splits of each source. It must not modify the committed manifest. For a
 	// mirror, it returns no listing, and connectors.ErrReplan if the tables have changed. For exhaustive,
 	// see connectors.DiscoverRequest.
@@ -41,7 +43,7 @@ const (
 	// missingTimeout is the grace period before an unfinished, missing split counts as lost. An
 	// uncommitted checkpoint may have finished it.
 	missingTimeout = 5 * time.Second
-	// checkTimeout is how long Discovery.IsCurrent may take before a listing replaces it.
+	// checkTimeout is how long the checks of a Discovery may take before a listing replaces them.
 	checkTimeout = 2 * time.Second
 	// Backoff range after a failed discovery.
 	firstRelist = time.Second
@@ -61,8 +63,8 @@ func (d *Driver) discover(ctx context.Context, x Discovery, rounds <-chan uint64
 	}
 	more := map[string]int{}
 	var fatalSince time.Time
-	var asked uint64  // the round that waits for a listing; 0: none
-	var listed uint64 // the latest round that has got one
+	var asked uint64    // the round that waits for a listing; 0: none
+	var answered uint64 // the latest round that has got one, or has needed none
 	for {
 		due := d.opt.Clock.Now().Add(wait)
 		round, settled, ok := d.untilListing(ctx, x.Sources, wait, more, rounds)
@@ -74,8 +76,8 @@ func (d *Driver) discover(ctx context.Context, x Discovery, rounds <-chan uint64
 		if x.Sources[0] != Requests && checkpoint.SourceOf(manifest, x.Sources[0]) == nil {
 			return
 		}
-		if asked != 0 && failing == 0 && d.opt.Clock.Now().Before(due) && d.skipListing(ctx, x, asked, listed) {
-			asked = 0
+		if asked != 0 && failing == 0 && d.opt.Clock.Now().Before(due) && d.skipListing(ctx, x, asked, answered) {
+			answered, asked = asked, 0
 			wait = due.Sub(d.opt.Clock.Now()) // Frequent syncs must not postpone the next listing.
 			continue
 		}
@@ -107,7 +109,7 @@ func (d *Driver) discover(ctx context.Context, x Discovery, rounds <-chan uint64
 		}
 		wait, failing = x.Every, 0
 		round, asked = asked, 0
-		listed = max(listed, round)
+		answered = max(answered, round)
 		if len(listings) == 0 {
 			// fails only if the machine has ended
 			_ = d.Do(ctx, func(m *Machine, now time.Time) { m.Checked(ListRequest{x.Sources[0], round}, now) })
@@ -141,20 +143,26 @@ func (d *Driver) discover(ctx context.Context, x Discovery, rounds <-chan uint64
 	}
 }
 
-// skipListing ends a round's wait for a discovery if Discovery.IsCurrent permits, and reports whether it has.
-// listed is the latest round for which the discovery has made a listing.
-func (d *Driver) skipListing(ctx context.Context, x Discovery, round, listed uint64) bool {
-	if x.IsCurrent == nil {
+// skipListing ends a round's wait for a discovery if its checks permit, and reports whether it has. answered is
+// the latest round that the discovery has served.
+func (d *Driver) skipListing(ctx context.Context, x Discovery, round, answered uint64) bool {
+	if x.IsCurrent == nil && !x.OnlyEdits {
 		return false
 	}
-	var hasEdit bool
-	if d.Do(ctx, func(m *Machine, _ time.Time) { hasEdit = m.rounds.edit > listed }) != nil || hasEdit {
+	var hasEdit, needsDefaults bool
+	err := d.Do(ctx, func(m *Machine, _ time.Time) {
+		hasEdit, needsDefaults = m.rounds.edit > answered, m.rounds.defaults > answered
+	})
+	if err != nil || hasEdit {
 		return false
 	}
-	// Unlike a listing, the check reports no outage while the source is silent.
+	// Unlike a listing, a check reports no outage while the source is silent.
 	limited, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
-	if !x.IsCurrent(limited) {
+	if x.IsCurrent != nil && !x.IsCurrent(limited) {
+		return false
+	}
+	if needsDefaults && x.HasSameDefaults != nil && !x.HasSameDefaults(limited) {
 		return false
 	}
 	// fails only if the machine has ended

@@ -31,6 +31,7 @@ type rounds struct {
 	requested uint64 // the latest round that a sync waits for
 	edit      uint64 // the latest round that has run all discoveries
 	listing   uint64 // the latest round that must run them for SyncRequest.Lists
+	defaults  uint64 // the latest round that must check them for SyncRequest.Defaults
 	final     uint64 // only a short run uses it
 
 	skipped, doneSkipped Outages // of the rounds begun and done
@@ -124,7 +125,8 @@ func (m *Machine) beginRoundWithout(edit bool, skipped Outages, failing []Listin
 	r.skipped, r.isSkipKnown = skipped, true
 	listed := slices.Clone(m.set.Listed)
 	for _, source := range m.set.ListedOnEdit {
-		if edit || r.unlisted[source] != nil { // A round inherits the work of one that it supersedes.
+		isInherited := r.unlisted[source] != nil // from the round that this one supersedes
+		if edit || isInherited || (r.begun == r.defaults && source != Requests) {
 			listed = append(listed, source)
 		}
 	}

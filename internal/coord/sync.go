@@ -22,6 +22,9 @@ type SyncRequest struct {
 	// Lists is set if the caller uses definitions of a database that no result may use. The round then
 	// lists the catalogs as for an edit, but does not supersede the open round.
 	Lists bool
+	// Defaults is set if the caller needs the current default settings of the databases. The round then
+	// lists only the catalogs whose Discovery.HasSameDefaults fails.
+	Defaults bool
 	// OnlyRequests is set if the caller needs no input. The reply may then be Done as soon as the job has
 	// looked for requests, and has settled those that it can settle in this term.
 	OnlyRequests bool
@@ -107,6 +110,9 @@ func (d *Driver) Sync(ctx context.Context, r SyncRequest) (SyncReply, error) {
 		if round = m.roundOf(r.Ticket); round == 0 {
 			if r.Lists {
 				m.rounds.listing = m.rounds.begun + 1
+			}
+			if r.Defaults {
+				m.rounds.defaults = m.rounds.begun + 1
 			}
 			round = m.RequestSync(r.Edit, now)
 		}

@@ -201,9 +201,10 @@ func (l *leader) discoveries(start startup.Start) (all []coord.Discovery) {
 		if d == nil || n.TakesRequests() {
 			continue
 		}
-		var isCurrent func(context.Context) bool
+		var isCurrent, hasSameDefaults func(context.Context) bool
 		if n.IsMirrorCatalog() {
 			isCurrent = startup.CurrencyCheck(p, n.Name)
+			hasSameDefaults = func(ctx context.Context) bool { return startup.HasSameDefaults(ctx, env, amender.Plan(), n.Name) }
 		}
 		all = append(all, coord.Discovery{
 			Sources:    sources,
@@ -211,8 +212,9 @@ func (l *leader) discoveries(start startup.Start) (all []coord.Discovery) {
 			SkipLost:   n.Source.SkipLost,
 			HasMissing: slices.ContainsFunc(sources, func(s string) bool { return slices.Contains(start.MissingIn, s) }),
 			// A mirror's readers notice the changes of the tables that its views read.
-			OnlyEdits: n.IsCatalog() && isCurrent == nil,
-			IsCurrent: isCurrent,
+			OnlyEdits:       n.IsCatalog() && isCurrent == nil,
+			IsCurrent:       isCurrent,
+			HasSameDefaults: hasSameDefaults,
 			List: func(ctx context.Context, manifest *pb.Manifest, exhaustive bool) ([]checkpoint.Listing, error) {
 				if n.IsMirrorCatalog() {
 					err := startup.CheckMirror(ctx, env, startup.LaterIntent(l.Flags), amender.Plan(), manifest, n.Name)

@@ -2,6 +2,7 @@ package plan
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/apache/arrow-go/v18/arrow"
@@ -115,6 +116,15 @@ func (p *Plan) Defaults() connectors.Defaults {
 		return p.Mirrors[0].Defaults // It may have another name for UTC.
 	}
 	return connectors.Defaults{}
+}
+
+// DefaultPath returns the search path of a session that has not chosen one. It always contains public, which
+// leads to the job's own views.
+func DefaultPath(d connectors.Defaults) []string {
+	if slices.Contains(d.SearchPath, "public") {
+		return d.SearchPath
+	}
+	return append(slices.Clip(d.SearchPath), "public")
 }
 
 // Warnings describes the tables that are set aside or dropped, and the dropped columns.

@@ -115,9 +115,12 @@ func reachable(from []string, edges map[string][]string) []string {
 	return slices.Collect(maps.Keys(isReached))
 }
 
-// bindsToDatabase reports whether a request has added a plain view over a relation of a database, whose
-// current columns the view keeps for good.
+// bindsToDatabase reports whether a request has added a plain view that keeps some current fact of a database for
+// good: one of its defaults, or the columns of one of its relations.
 func (e clientEdit) bindsToDatabase(next *plan.Plan) bool {
+	if e.usesDefaults {
+		return true
+	}
 	for _, s := range next.Script {
 		if !s.IsPlainView() || !e.hasApplied(s) {
 			continue

@@ -9,6 +9,7 @@ import (
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/control/request"
 	"github.com/sabot-stream/sabot/internal/plan"
@@ -43,6 +44,7 @@ type Attempt struct {
 	due        []*pb.Result             // see dueInTerm
 	refusals   map[string]*plan.Refusal // of the statements of clients, by id
 	oneRequest bool                     // apply at most one of these, to find out which is to blame
+	defaults   *connectors.Defaults     // nil: those of the stored plan; see changedDefaults
 	blamed     []blamedRepair
 	findings   findings
 	misfits    map[planner.Result]string // see Intent.misfits
@@ -278,9 +280,12 @@ func (a Attempt) After(err error) (Attempt, bool) {
 	}
 	found, isRejected := errors.AsType[rejected](err)
 	unfit, isMisfit := errors.AsType[misfit](err)
+	changed, hasNewDefaults := errors.AsType[changedDefaults](err)
 	repair, hasRepair := f.intent.repairs.suspect()
 	hasRepair = hasRepair && !a.Own.IsRepair()
 	switch {
+	case hasNewDefaults:
+		a.defaults = &changed.now
 	case f.remedy.readsTables() && base.KindOf(err) == base.Retry:
 		return a, false // An outage must not set views aside.
 	case isRejected:

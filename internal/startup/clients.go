@@ -11,6 +11,7 @@ import (
 	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/control/clientview"
 	"github.com/sabot-stream/sabot/internal/control/request"
 	"github.com/sabot-stream/sabot/internal/plan"
@@ -34,6 +35,9 @@ type clientEdit struct {
 	touched  []string // views whose statements a request or an undo has changed
 	retried  []string // views that a client has asked to build again
 	undone   []string // views that are removed, because their first build has failed or was canceled
+
+	defaults     *connectors.Defaults // under which the requests are settled; nil if there are none
+	usesDefaults bool                 // as in clientview.Change
 
 	remedied []*pb.Rejection // of indexes whose statements are undone, so that their views can stay
 }
@@ -171,6 +175,7 @@ func (e clientEdit) withRequests(outline *plan.Plan, a Attempt, intent Intent, l
 		e.deferred = true
 		return e
 	}
+	e.defaults = cmp.Or(a.defaults, new(e.stored.Defaults()))
 	for _, r := range pending {
 		var change clientview.Change
 		refusal := a.refusals[r.ID]
@@ -186,9 +191,8 @@ func (e clientEdit) withRequests(outline *plan.Plan, a Attempt, intent Intent, l
 			continue
 		}
 		if refusal == nil {
-			job := clientview.Job{Stored: e.stored, Manifest: last, Script: slices.Concat(outline.Script, e.script)}
 			var err error
-			change, err = clientview.Apply(job, r)
+			change, err = clientview.Apply(e.job(outline, last), r)
 			refusal, _ = errors.AsType[*plan.Refusal](err)
 		}
 		if len(e.applied) > 0 {
@@ -215,6 +219,26 @@ func (e clientEdit) withRequests(outline *plan.Plan, a Attempt, intent Intent, l
 	return e
 }
 
+// job returns the state to which the next request applies.
+func (e clientEdit) job(outline *plan.Plan, last *pb.Manifest) clientview.Job {
+	script := slices.Concat(outline.Script, e.script)
+	return clientview.Job{Stored: e.stored, Manifest: last, Script: script, Defaults: e.defaults}
+}
+
+// changedDefaults is the error of an attempt that has applied requests before it has found these defaults.
+type changedDefaults struct{ now connectors.Defaults }
+
+func (changedDefaults) Error() string { return "the defaults of the database have changed" }
+
+// checkDefaults fails if the requests would be applied differently under the defaults of a listing.
+func (e clientEdit) checkDefaults(mirrors []plannedMirror) error {
+	was, now := e.defaults, (&plan.Plan{Mirrors: describeMirrors(mirrors)}).Defaults()
+	if was != nil && (was.TimeZone != now.TimeZone || !slices.Equal(was.SearchPath, now.SearchPath)) {
+		return changedDefaults{now}
+	}
+	return nil
+}
+
 // noticeRefusals shows why requests are refused. Their clients may have stopped waiting.
 func (e clientEdit) noticeRefusals(env *Env) {
 	for _, reason := range e.refused {
@@ -233,6 +257,7 @@ func (e *clientEdit) accept(r request.Request, change clientview.Change) {
 	}
 	e.script = change.Script.OfClients()
 	e.applied = append(e.applied, r)
+	e.usesDefaults = e.usesDefaults || change.UsesDefaults
 	e.touched = append(e.touched, change.Touched...)
 	e.retried = append(e.retried, change.Retried...)
 }

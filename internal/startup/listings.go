@@ -116,7 +116,7 @@ func (l *mirrorLister) listDefinitions(ctx context.Context, db connectors.Define
 func (l *mirrorLister) readSettings(ctx context.Context, db connectors.Configurable) (connectors.Settings, error) {
 	defer l.keep()
 	return l.settings.get(l.version.Definitions, func() (connectors.Settings, string, error) {
-		settings, err := db.Settings(ctx)
+		settings, _, err := db.Settings(ctx)
 		return settings, plan.Hash(settings), err
 	})
 }

@@ -82,6 +82,19 @@ func CurrencyCheck(p *plan.Plan, name string) func(context.Context) bool {
 	}
 }
 
+// HasSameDefaults reports whether the settings and the search path of a mirror's database are certainly as p
+// has them. Unlike CheckMirror, it costs only a connection, whatever the size of the catalog.
+func HasSameDefaults(ctx context.Context, env *Env, p *plan.Plan, name string) bool {
+	m, was := p.Node(name).Impl.(*mirror.Mirror), p.MirrorOf(name)
+	db, ok := m.From.(connectors.Configurable)
+	if !ok || !usesSettings(env.Job.Outline, m) {
+		return true
+	}
+	now, path, err := db.Settings(ctx)
+	hasSamePath := slices.Equal(path, was.SearchPath) || !usesDefinitions(env.Job.Outline, m)
+	return err == nil && hasSamePath && plan.Hash(now) == plan.Hash(was.Settings)
+}
+
 // uses holds the listed objects to which the plan.Uses of all queries refer in one mirror.
 type uses struct {
 	definitions []connectors.Definition

@@ -119,7 +119,7 @@ func (p *mirrorPlanner) describe(ctx context.Context, m *mirror.Mirror, tables [
 	now, was := mirror.Describe(m.Name, tables), p.was.MirrorOf(m.Name)
 	now.Exclusions = was.Exclusions
 	definer, ok := m.From.(connectors.Definer)
-	if !ok || (!m.IsOnDemand() && !p.env.Job.Outline.TakesRequests()) {
+	if !ok || !usesDefinitions(p.env.Job.Outline, m) {
 		var err error
 		now.Settings, err = p.settingsOf(ctx, m)
 		return now, err
@@ -143,16 +143,24 @@ func (p *mirrorPlanner) describe(ctx context.Context, m *mirror.Mirror, tables [
 	return now, err
 }
 
-// settingsOf returns the settings of a database whose definitions the job does not use.
-func (p *mirrorPlanner) settingsOf(ctx context.Context, m *mirror.Mirror) (connectors.Settings, error) {
-	outline := p.env.Job.Outline
-	hasStatements := outline.TakesRequests() || slices.ContainsFunc(outline.Nodes, func(n *plan.Node) bool {
+// usesDefinitions reports whether statements may use the definitions and the search path of a mirror's database.
+func usesDefinitions(outline *plan.Plan, m *mirror.Mirror) bool {
+	return m.IsOnDemand() || outline.TakesRequests()
+}
+
+// usesSettings is like usesDefinitions for its other settings, which also apply to the statements of the script.
+func usesSettings(outline *plan.Plan, m *mirror.Mirror) bool {
+	return usesDefinitions(outline, m) || slices.ContainsFunc(outline.Nodes, func(n *plan.Node) bool {
 		_, isMirror := n.Impl.(*mirror.Mirror)
 		return !isMirror
 	})
+}
+
+// settingsOf returns the settings of a database whose definitions the job does not use.
+func (p *mirrorPlanner) settingsOf(ctx context.Context, m *mirror.Mirror) (connectors.Settings, error) {
 	db, ok := m.From.(connectors.Configurable)
 	switch {
-	case !ok || (!m.IsOnDemand() && !hasStatements):
+	case !ok || !usesSettings(p.env.Job.Outline, m):
 		return connectors.Settings{}, nil
 	case slices.Contains(p.unreachable, m.Name):
 		return p.was.MirrorOf(m.Name).Settings, nil

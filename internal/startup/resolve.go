@@ -46,6 +46,9 @@ func resolve(ctx context.Context, env *Env, intent Intent, facts *Facts) error {
 		return err
 	}
 	mirrors := facts.mirrors
+	if err := intent.clients.checkDefaults(mirrors); err != nil {
+		return err
+	}
 	d := &describer{ctx: ctx, env: env, was: &plan.Plan{}, mirrors: mirrors, bytes: map[string]int64{}}
 	d.isAmending = intent.amending != nil
 	if hasProgress(last) && !intent.StartOver {

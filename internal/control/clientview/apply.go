@@ -10,6 +10,7 @@ import (
 	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/control/request"
 	"github.com/sabot-stream/sabot/internal/parser"
 	"github.com/sabot-stream/sabot/internal/plan"
@@ -36,6 +37,8 @@ type Job struct {
 	Manifest *pb.Manifest // that has this plan
 	// Script has the statements of the job's file, and those of clients as earlier requests have left them.
 	Script plan.Script
+	// Defaults replaces those of Stored, if a later listing has found others. It may be nil.
+	Defaults *connectors.Defaults
 }
 
 // Change is the effect of a request on the script.
@@ -49,6 +52,9 @@ type Change struct {
 	Notices  [][]string // for each statement
 	Renames  bool       // a view has another name, which the undos of earlier requests do not know
 	MayWiden bool       // a replaced view would gain any columns that the next listing of a mirror finds
+
+	UsesDefaults bool // the meaning of a view may depend on the default search path or time zone
+	HasBareNames bool // the default search path decides where a view is created, or which relations it reads
 }
 
 // Apply returns the script after a request. It does no I/O, and binds no query. The error is a *plan.Refusal.
@@ -65,9 +71,19 @@ func (c Change) Continue(job Job, r request.Request) (Change, error) {
 		return Change{}, refusal(sqlstate.LimitExceeded, 0, "a transaction can have at most %d statements", maxStatements)
 	}
 	e := editor{Stored: job.Stored, Manifest: job.Manifest, Change: c.clone(), request: r}
-	edition := job.Stored.NextEdition()
+	edition, defaults := job.Stored.NextEdition(), job.Stored.Defaults()
+	if job.Defaults != nil {
+		defaults = *job.Defaults
+	}
 	for i := len(c.Notices); i < len(r.Statements); i++ {
 		s := r.Statements[i]
+		if s.IsDefaultZone {
+			s.Zone = defaults.TimeZone
+		}
+		e.isDefaultPath = s.IsDefaultPath
+		if s.IsDefaultPath {
+			s.Path = plan.ListOf(plan.DefaultPath(defaults)...)
+		}
 		e.Notices = append(e.Notices, nil)
 		e.origin = plan.Client{Request: r.ID, Position: i, Zone: s.Zone, IsDefaultZone: s.IsDefaultZone,
 			Path: s.Path, Follows: s.Follows}
@@ -133,6 +149,8 @@ type editor struct {
 	origin  plan.Client        // of the current statement
 	catalog *namespace.Catalog // see names; nil until it is needed
 	moves   int                // see maxMoves
+
+	isDefaultPath bool // in origin
 }
 
 func (e *editor) apply(text string) *plan.Refusal {
@@ -201,6 +219,7 @@ func (e *editor) createView(text string, c *parser.CreateView) *plan.Refusal {
 		return refusal(sqlstate.Unsupported, c.Columns[0].Start, "a plain view cannot have both * and a list of column "+
 			"names, which would shift when an input loses a column: name the columns in its query")
 	}
+	e.noteDefaults(c)
 	inputs := e.resolve(view, c.Query)
 	if err := e.checkFollowed(inputs, at); err != nil {
 		return err
@@ -243,6 +262,23 @@ func (e *editor) createView(text string, c *parser.CreateView) *plan.Refusal {
 		addTo(&e.Built, view)
 	}
 	return nil
+}
+
+// noteDefaults updates Change.UsesDefaults and Change.HasBareNames for a view.
+func (e *editor) noteDefaults(c *parser.CreateView) {
+	isBare := func(t *parser.TableRef) bool { return len(t.Name) == 1 }
+	if e.isDefaultPath && (len(c.Name) == 1 || slices.ContainsFunc(parser.TablesOf(c.Query), isBare)) {
+		e.UsesDefaults, e.HasBareNames = true, true
+	}
+	_ = parser.Walk(c.Query, func(node parser.Statement, _ int) error { // The visitor never fails.
+		switch n := node.(type) {
+		case *parser.Call, *parser.Cast, *parser.Operation: // The path selects functions, types and operators.
+			e.UsesDefaults = e.UsesDefaults || e.isDefaultPath
+		case *parser.Literal: // A string may turn out to be a local time.
+			e.UsesDefaults = e.UsesDefaults || (e.origin.IsDefaultZone && n.Kind == parser.StringLiteral)
+		}
+		return nil
+	})
 }
 
 // replaceView puts s in the place of the statement at position i, and reports whether that is a change.

@@ -23,6 +23,8 @@ type Options struct {
 	Edit bool
 	// Lists makes the job check all definitions of its databases, and not only those that its results use.
 	Lists bool
+	// Defaults makes the job check the default settings of its databases. Lists includes that.
+	Defaults bool
 	// OnlyRequests, with Edit, waits for no input, and so spares the sources a round. The result is not fresh.
 	OnlyRequests bool
 	// MaxStaleness skips the sync if this client began a successful one within that time.
@@ -171,7 +173,8 @@ func (c *Client) sync(ctx context.Context, name string, o Options, followers []s
 		}
 		pause := min(max(firstBuildPoll, c.clock.Now().Sub(began)/4), lastBuildPoll)
 		if err = c.clock.Sleep(ctx, pause); err == nil {
-			r, err = c.syncOnce(ctx, name, Options{Edit: o.Edit && r.Outage != nil, Lists: o.Lists}, followers)
+			again := Options{Edit: o.Edit && r.Outage != nil, Lists: o.Lists, Defaults: o.Defaults}
+			r, err = c.syncOnce(ctx, name, again, followers)
 		}
 		if err != nil && ctx.Err() != nil {
 			return Result{}, &Error{Job: name, State: "has not caught up", Detail: build, Cause: context.Cause(ctx)}
@@ -189,7 +192,7 @@ func (c *Client) syncOnce(ctx context.Context, name string, o Options, followers
 		last = j.lastSuccess()
 	}
 	isRecent := last.Commit != nil && !o.Edit && o.MaxStaleness > 0 && began.Sub(last.began) <= o.MaxStaleness
-	isRecent = isRecent && (last.hasListed || !o.Lists)
+	isRecent = isRecent && (last.hasListed || !o.Lists) && (last.hasDefaults || !o.Defaults)
 	r := Result{Commit: last.Commit}
 	// The usual sync begins without a request to the bucket. If the job has become a follower since
 	// the last one, the loop below notices that.
@@ -214,7 +217,8 @@ func (c *Client) syncOnce(ctx context.Context, name string, o Options, followers
 		}
 		if r, areSynced := r.withStaleViews(followed, failures); asked && areSynced {
 			if r.Outage == nil { // The sync before an outage still satisfies Options.MaxStaleness.
-				j.noteSuccess(success{Result: r, began: began, follows: len(followed) > 0, hasListed: o.Lists})
+				j.noteSuccess(success{Result: r, began: began, follows: len(followed) > 0, hasListed: o.Lists,
+					hasDefaults: o.Defaults})
 			}
 			return r, nil
 		}

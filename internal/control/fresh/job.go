@@ -37,16 +37,18 @@ type job struct {
 
 // success is a completed sync.
 type success struct {
-	Result    // has no commit if there has been none
-	began     time.Time
-	follows   bool // the job has producers
-	hasListed bool // see Options.Lists
+	Result      // has no commit if there has been none
+	began       time.Time
+	follows     bool // the job has producers
+	hasListed   bool // see Options.Lists
+	hasDefaults bool // see Options.Defaults
 }
 
 // waiter is a request for a sync.
 type waiter struct {
 	edit         bool
 	lists        bool
+	defaults     bool
 	onlyRequests bool
 	gone         func() bool
 	result       chan result // has room for the one result
@@ -85,7 +87,8 @@ func (j *job) await(ctx context.Context, o Options) (Result, error) {
 	announced := make(chan *view.View, 1)
 	j.client.start(func() { j.watchInvocation(ctx, announced) })
 	for attempt := 0; ; attempt++ {
-		w := &waiter{edit: o.Edit, lists: o.Lists, onlyRequests: o.OnlyRequests, result: make(chan result, 1)}
+		w := &waiter{edit: o.Edit, lists: o.Lists, defaults: o.Defaults, onlyRequests: o.OnlyRequests,
+			result: make(chan result, 1)}
 		w.gone = func() bool { return ctx.Err() != nil }
 		j.enqueue(w)
 		select {
@@ -129,6 +132,7 @@ func (j *job) serve() {
 		}
 		r := request{Edit: hasEdit(batch), Verify: j.isDamaged.Swap(false), Ticket: ticket}
 		r.Lists = slices.ContainsFunc(batch, func(w *waiter) bool { return w.lists })
+		r.Defaults = slices.ContainsFunc(batch, func(w *waiter) bool { return w.defaults })
 		r.OnlyRequests = !slices.ContainsFunc(batch, func(w *waiter) bool { return !w.onlyRequests })
 		reply, err := j.call(r)
 		j.setWaiting(reply.Waiting)

@@ -31,6 +31,7 @@ type request struct {
 	Ticket string `json:"ticket,omitempty"` // from the previous reply, to keep waiting for the same round
 
 	Lists        bool `json:"lists,omitempty"`         // as in coord.SyncRequest
+	Defaults     bool `json:"defaults,omitempty"`      // likewise
 	OnlyRequests bool `json:"only_requests,omitempty"` // likewise
 }
 

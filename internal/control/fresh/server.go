@@ -108,7 +108,7 @@ func (s *Server) sync(ctx context.Context, r request) (Reply, error) {
 		}
 		if t != nil {
 			reply, err := t.Sync(ctx, coord.SyncRequest{Wait: pollTime, Edit: r.Edit, Verify: r.Verify, Ticket: r.Ticket,
-				Lists: r.Lists, OnlyRequests: r.OnlyRequests})
+				Lists: r.Lists, Defaults: r.Defaults, OnlyRequests: r.OnlyRequests})
 			if err == nil && reply.Done {
 				done := Completed(reply.Manifest)
 				done.Skipped, done.Waiting = slices.Sorted(maps.Keys(reply.Skipped)), secret.Redact(reply.Skipped.First())

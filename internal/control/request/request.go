@@ -61,7 +61,10 @@ type Statement struct {
 	Follows string        `json:"follows,omitempty"` // likewise
 	Path    plan.NameList `json:"path,omitempty"`    // likewise
 
-	IsDefaultZone bool `json:"is_default_zone,omitzero"` // likewise
+	// If one of these is set, the job replaces Zone or Path with the default that it finds in its database. The
+	// sender knows only the last listing, which may predate an ALTER DATABASE.
+	IsDefaultZone bool `json:"is_default_zone,omitzero"`
+	IsDefaultPath bool `json:"is_default_path,omitzero"`
 }
 
 // IsRepair reports whether the action has a part that only the owner may ask for.

@@ -144,11 +144,16 @@ func (x *execution) editJob(ctx context.Context) (tag string, isEdit bool, err e
 		return "", false, x.checkWritesNoJob(ctx)
 	}
 	var edited *published.Catalog
+	var isDefaultPath bool
 	err = x.locked(ctx, func() (err error) {
 		if edited, err = x.findEditedJob(ctx, name); err != nil {
 			return err
 		}
-		return x.adoptDefaults(ctx, edited)
+		if err := x.adoptDefaults(ctx, edited); err != nil || edited == nil {
+			return err
+		}
+		isDefaultPath, err = x.hasDefaultPathOf(ctx, edited)
+		return err
 	})
 	if err != nil || edited == nil {
 		return "", false, err
@@ -164,8 +169,9 @@ func (x *execution) editJob(ctx context.Context) (tag string, isEdit bool, err e
 	if err != nil {
 		return "", true, err
 	}
-	text := request.Statement{Text: x.Tree.Pos().In(x.Source), Zone: x.zoneOfView(job.plan), Follows: follows,
-		Path: plan.ListOf(x.Settings.SearchPath()...), IsDefaultZone: !x.Settings.IsChosen("timezone")}
+	text := request.Statement{Text: x.Tree.Pos().In(x.Source), Follows: follows,
+		Zone: x.timeZone(), IsDefaultZone: !x.Settings.IsChosen("timezone"),
+		Path: plan.ListOf(x.Settings.SearchPath()...), IsDefaultPath: isDefaultPath}
 	e := x.DeferredEdits().pending.with(job.manifest.Job, x.Statement, text)
 	_, isFresh := x.Settings.MaxStaleness()
 	e.needsJob = e.needsJob || isFresh

@@ -45,6 +45,11 @@ func (x *execution) adoptFirstDefaults(ctx context.Context) error {
 			return err
 		}
 		c, err := x.catalogOf(ctx, job)
+		if _, mustBeFresh := x.Settings.MaxStaleness(); asks && mustBeFresh && c != nil && x.mayHaveOldDefaults(job, c.Plan) {
+			// If the job cannot be reached, the last listing is all that is known.
+			_, _ = fetch(x, syncOfJob(job), func() (struct{}, error) { return struct{}{}, x.syncDefaults(ctx, job) })
+			c, err = x.catalogOf(ctx, job)
+		}
 		if x.isTemporary(ctx, err) { // A statement that reads the job reports any other error.
 			return err
 		}
@@ -98,7 +103,7 @@ func (x *execution) adoptDefaults(ctx context.Context, c *published.Catalog) err
 	}
 	defaults, next := c.Plan.Defaults(), x.Settings
 	next.SetDatabase(defaults.Settings)
-	_ = next.SetDefault("search_path", pathSetting(defaults.SearchPath))
+	_ = next.SetDefault("search_path", pathSetting(plan.DefaultPath(defaults)))
 	if next.HasDefaultsOf(x.Settings) {
 		if _, isQuery := x.Tree.(*parser.Query); isQuery { // A listing could find no other job to be the only one.
 			x.hasDefaults = true
@@ -112,12 +117,8 @@ func (x *execution) adoptDefaults(ctx context.Context, c *published.Catalog) err
 	return errOutdated
 }
 
-// pathSetting returns the search_path for the schemas of a database, or "" for the usual ones. It
-// always has public, which leads to the job's own views.
+// pathSetting returns the search_path for a result of plan.DefaultPath, or "" for the usual one.
 func pathSetting(schemas []string) string {
-	if !slices.Contains(schemas, namespace.Public) {
-		schemas = append(slices.Clip(schemas), namespace.Public)
-	}
 	if len(schemas) == 1 {
 		return ""
 	}
@@ -128,12 +129,20 @@ func pathSetting(schemas []string) string {
 	return strings.Join(quoted, ", ")
 }
 
-// zoneOfView returns plan.Client.Zone for a statement that edits a job.
-func (x *execution) zoneOfView(p *plan.Plan) string {
-	if x.Settings.IsChosen("timezone") {
-		return x.timeZone()
+// hasDefaultPathOf reports whether the session takes its search path from a job. The caller holds the lock.
+func (x *execution) hasDefaultPathOf(ctx context.Context, c *published.Catalog) (bool, error) {
+	// IsChosen misses an empty path, and a session that has no database keeps the built-in one.
+	if x.Settings.IsChosen("search_path") || !slices.Equal(x.Settings.SearchPath(), plan.DefaultPath(c.Plan.Defaults())) {
+		return false, nil
 	}
-	return p.Defaults().TimeZone
+	job, err := x.knownDatabase(ctx)
+	return job == "" || job == c.Job, err
+}
+
+// mayHaveOldDefaults reports whether the defaults in the plan of a job may have changed before the session began.
+// One check settles that, because a session of PostgreSQL would not notice a later change either.
+func (s *Session) mayHaveOldDefaults(job string, p *plan.Plan) bool {
+	return len(p.Mirrors) > 0 && !slices.Contains(s.checkedJobs, job)
 }
 
 // databasesOf returns the definitions of a job, as the statement's own text sees them.

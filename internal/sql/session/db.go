@@ -15,6 +15,7 @@ import (
 
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/option"
+	"github.com/sabot-stream/sabot/internal/base/clock"
 	"github.com/sabot-stream/sabot/internal/control/fresh"
 	"github.com/sabot-stream/sabot/internal/parser"
 	"github.com/sabot-stream/sabot/internal/plan/mirror"
@@ -167,7 +168,9 @@ type Session struct {
 	plans  map[string]*lookupPlan // by lookupShape.text; nil for a query that has run only once
 	advice []string               // see advisorFor
 
-	hasDefaults bool // see adoptFirstDefaults
+	hasDefaults bool     // see adoptFirstDefaults
+	checkedJobs []string // that have checked their defaults since began; see mayHaveOldDefaults
+	began       time.Time
 	chosen      databaseChoice
 
 	User      string // only reported
@@ -226,7 +229,7 @@ func (db *DB) ClientSession() *Session {
 }
 
 func (db *DB) session(a access, own *scope) *Session {
-	s := &Session{db: db, access: a, scope: own, User: "sabot", Database: defaultDatabase}
+	s := &Session{db: db, access: a, scope: own, User: "sabot", Database: defaultDatabase, began: clock.Real().Now()}
 	s.Settings.SetUser(s.User)
 	return s
 }

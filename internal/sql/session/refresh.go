@@ -11,6 +11,7 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/sqlstate"
 	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/internal/base/clock"
 	"github.com/sabot-stream/sabot/internal/control/fresh"
 	"github.com/sabot-stream/sabot/internal/parser"
 	"github.com/sabot-stream/sabot/internal/plan"
@@ -152,6 +153,7 @@ func (x *execution) afterSync(o fresh.Options) opener {
 		}
 		finders := append(x.findersOfStatement(), find)
 		o.Lists = x.mayUseListing(last, finders)
+		o.Defaults = x.mayHaveOldDefaults(job, last.Plan)
 		o.Awaits = func(r fresh.Result) string { return x.waitAmong(job, r, finders) }
 		_, err := fetch(x, syncOfJob(job), func() (struct{}, error) { return struct{}{}, x.syncJob(ctx, job, o) })
 		if errors.Is(err, objstore.ErrNotFound) { // the job has been removed since the last sync
@@ -240,6 +242,7 @@ func (x *execution) waitAmong(job string, synced fresh.Result, finders []finder)
 //
 // If the job is stopped, has failed or cannot be reached, the error matches fresh.ErrUnreachable.
 func (x *execution) syncJob(ctx context.Context, job string, o fresh.Options) error {
+	mayPredateSession := clock.Real().Now().Sub(x.began) < o.MaxStaleness // An earlier sync may stand in.
 	synced, err := x.db.syncs.Sync(ctx, job, o)
 	if failure, ok := errors.AsType[*fresh.Error](err); ok {
 		return x.explainSync(job, failure, o.Edit)
@@ -252,12 +255,20 @@ func (x *execution) syncJob(ctx context.Context, job string, o fresh.Options) er
 	if o.OnlyRequests {
 		return nil
 	}
+	if o.Defaults && !mayPredateSession && synced.Outage == nil {
+		x.checkedJobs = append(x.checkedJobs, job)
+	}
 	if x.synced == nil {
 		x.synced = map[string]fresh.Result{}
 	}
 	synced.Commit = nil // An idle session must not keep it alive.
 	x.synced[job] = synced
 	return nil
+}
+
+// syncDefaults is syncJob with fresh.Options.Defaults. It does not wait out an outage.
+func (x *execution) syncDefaults(ctx context.Context, job string) error {
+	return x.syncJob(ctx, job, fresh.Options{Defaults: true, Awaits: func(fresh.Result) string { return "" }})
 }
 
 // syncError has the text and the SQLSTATE of its first error, and matches the second too.

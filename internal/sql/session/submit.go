@@ -93,8 +93,10 @@ func (x *execution) submit(ctx context.Context, job storedJob, e *jobEdit) (clie
 	mayWiden := change.MayWiden || slices.ContainsFunc(change.Awaited, hasStar)
 	// Likewise, the latest writes may have added or corrected a failing row.
 	needsRows := func(view string) bool { return e.needsJob || job.describeFailingRow(view) != "" }
-	if err == nil && isCertain && (mayWiden || slices.ContainsFunc(change.Replaced, needsRows)) {
-		options := fresh.Options{Edit: mayWiden}
+	// And an unchanged text may mean other relations under a new search path.
+	mayRebind := change.HasBareNames && x.mayHaveOldDefaults(e.job, job.plan)
+	if err == nil && isCertain && (mayWiden || mayRebind || slices.ContainsFunc(change.Replaced, needsRows)) {
+		options := fresh.Options{Edit: mayWiden, Defaults: mayRebind}
 		if !mayWiden { // The outage of some source must not hold up the statement.
 			options.Awaits = func(fresh.Result) string { return "" }
 		}
@@ -345,6 +347,9 @@ func (w *editWaiter) progress(job storedJob) string {
 // session has, so its statements count too.
 func (w *editWaiter) awaited(job storedJob) []string {
 	views := slices.Clone(w.change.Awaited)
+	if w.change.HasBareNames && !slices.Equal(job.plan.Defaults().SearchPath, w.before.plan.Defaults().SearchPath) {
+		views = nil // The job may have created them in another schema.
+	}
 	for _, s := range job.plan.Script {
 		if s.IsFromClient() && s.Client.Request == w.request.ID && (s.View != "" || s.Client.Index != "") {
 			views = append(views, s.Client.View)

@@ -98,6 +98,7 @@ func TestDefinitionsOfTheDatabase(t *testing.T) {
 	t.Run("renames", func(t *testing.T) { testRenamesAtTheSource(t, server) })
 	t.Run("zones", func(t *testing.T) { testDefaultZones(t, server) })
 	t.Run("settings", func(t *testing.T) { testSettingsOfTheDatabase(t, server) })
+	t.Run("changed defaults", func(t *testing.T) { testChangedDefaults(t, server) })
 	t.Run("unused changes", func(t *testing.T) { testUnusedChanges(t, server) })
 	t.Run("declined table", func(t *testing.T) { testDeclinedTableOfARunningMirror(t, server) })
 	t.Run("layers", func(t *testing.T) { testLayersOfARestrictedOwner(t, server) })

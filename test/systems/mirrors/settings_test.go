@@ -1,6 +1,7 @@
 package mirrors
 
 import (
+	"context"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -8,6 +9,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/control/request"
 	"github.com/sabot-stream/sabot/internal/testutil/optest"
 	"github.com/sabot-stream/sabot/internal/testutil/servertest"
 )
@@ -53,6 +56,58 @@ func testSettingsOfTheDatabase(t *testing.T, server *servertest.Postgres) {
 	r.expect("select z, current_setting('timezone') from meters.zone", "Etc/UTC,Etc/UTC")
 	r.send("create materialized view meters.printed as select at::text from orders")
 	r.job.Kill()
+}
+
+// Each statement has a new session, which begins right after a change that the job has not listed.
+func testChangedDefaults(t *testing.T, server *servertest.Postgres) {
+	r := newTwins(t, server, `create schema a; create schema b;
+		create table t as select 'public' as x; create table a.t as select 'a' as x; create table b.t as select 'b' as x;
+		alter table t add primary key (x); alter table a.t add primary key (x); alter table b.t add primary key (x);
+		create function a.f() returns text return 'a'; create function b.f() returns text return 'b'`)
+	r.start()
+	r.connectServer()
+	const fresh = "set max_staleness = 0;"
+	const epoch = "select extract(epoch from timestamptz '1970-01-01 12:00')::int / 3600 as h from meters.script limit 1"
+	r.send("create materialized view meters.hours as select max(extract(hour from at))::int from public.orders")
+	for _, step := range []struct{ setting, edit, query, want string }{
+		{"search_path = a", "create materialized view meters.m as table t", "table meters.m", "a"},
+		{"search_path = b", "create view meters.p as table t", "table meters.p", "b"},
+		{"search_path = a", "create or replace view meters.p as table t", "table meters.p", "a"},
+		{"search_path = b", "create view meters.q as select f() from meters.script", "table meters.q", "b"},
+		{"search_path = a", "create materialized view placed as table meters.script", "table a.placed", "2"},
+		{"search_path = b", "set search_path = a; create view meters.own as table t", "table meters.own", "a"},
+		{"search_path = public", "", fresh + "show search_path", `"""$user"", public"`},
+		{"timezone = 'Etc/GMT-2'", "create view meters.noon as " + epoch, "table meters.noon", "10"},
+		{"timezone = 'Etc/GMT-3'", "", fresh + epoch, "9"},
+		{"timezone = 'Etc/GMT-1'", "", fresh + "table meters.hours", "21"},
+	} {
+		r.from.Exec(alterDatabase(step.setting))
+		r.send(step.edit)
+		if d := mismatch(r.ask(step.query), step.want); d != "" {
+			t.Errorf("after %s: %s; %s: %s", step.setting, step.edit, step.query, d)
+		}
+	}
+
+	r.from.Exec(alterDatabase("datestyle = 'ISO, DMY'"))
+	r.expectError(fresh+"select date '03/04/2026' from meters.script", "DateStyle DMY")
+
+	// A start applies a stored statement before it has listed the database.
+	r.job.Kill()
+	r.from.Exec(alterDatabase("search_path = b"))
+	stored := request.Statement{Text: "create materialized view meters.late as table t", IsDefaultPath: true}
+	r.submit(request.Action{Statements: []request.Statement{stored}})
+	r.run()
+	r.expect("table meters.late", "b")
+}
+
+// submit stores a request of a client, and neither wakes the job nor waits for it.
+func (r *twins) submit(action request.Action) request.Request {
+	newest := func(context.Context) (*pb.Manifest, error) { return r.Manifest(), nil }
+	stored, err := request.Clients.Submit(r.Ctx, r.store(), newest, request.Request{Action: action})
+	if err != nil {
+		r.T.Fatal(err)
+	}
+	return stored
 }
 
 // unusualSettings has values other than the defaults. Locales are omitted, because a server may lack them.
@@ -156,9 +211,14 @@ func TestTheTimeZoneOfMySQL(t *testing.T) {
 	db := sharedServers["mysql"].Start(t).Database(t)
 	t.Parallel()
 	r := newMySQLRig(t, "mysql", db)
-	r.exec("set global time_zone = '+09:00', time_zone = '+09:00'", "create table t (id int primary key, at timestamp)",
-		"insert into t values (1, '2026-03-05 08:30')")
+	r.exec("set global time_zone = '+09:00', session time_zone = '+09:00'",
+		"create table t (id int primary key, at timestamp)", "insert into t values (1, '2026-03-05 08:30')")
 	r.more = "create materialized view days as select at::date from shop.t;"
 	r.run()
 	r.expect("table meters.days", "2026-03-05")
+
+	job := r.start()
+	defer job.Kill()
+	r.exec("set global time_zone = '-01:00'")
+	r.expect("set max_staleness = 0; table meters.days", "2026-03-04")
 }
