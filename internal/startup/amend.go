@@ -8,14 +8,17 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/control/clientview"
 	"github.com/sabot-stream/sabot/internal/control/request"
 	"github.com/sabot-stream/sabot/internal/plan"
+	"github.com/sabot-stream/sabot/internal/plan/mirror"
 	"github.com/sabot-stream/sabot/internal/planner"
 )
 
@@ -23,9 +26,19 @@ import (
 // The leader therefore compiles a change while its term continues. If each result keeps its query, the
 // term commits the new statements and listings as an amendment, with the nodes of the stored plan. In any
 // other case, and after any error that is not a client's mistake, the term ends, and a start decides.
+//
+// A database may be silent, so a request that needs one waits for its listing within the term. That includes a
+// request that needs a start, during which nothing else could be settled. Meanwhile, cancellations and independent
+// requests overtake it.
 
 // errNeedsStart ends the attempt at an amendment.
 var errNeedsStart = fmt.Errorf("the change needs a new term: %w", connectors.ErrReplan)
+
+// errNeedsListing means that a request cannot be settled before the databases are listed.
+var errNeedsListing = errors.New("the request needs a listing")
+
+// overtakingPoll is how often the log of the clients is read while a request waits for a listing.
+const overtakingPoll = 250 * time.Millisecond
 
 // Term is the part of a running coordinator that an Amender uses. *coord.Driver implements it.
 type Term interface {
@@ -68,16 +81,26 @@ func (a *Amender) SettleRequests(ctx context.Context, term Term) error {
 	if len(request.Clients.Pending(ofClients, term.Manifest())) == 0 {
 		return nil
 	}
-	return a.inTurn(ctx, func() error { return a.settle(ctx, term, ofClients) })
+	return a.inTurn(ctx, func() error { return a.settleAll(ctx, term, ofClients) })
 }
 
 // Relist commits the current listings of the job's mirrors. It returns an error that matches
 // connectors.ErrReplan if a result uses something that has changed.
 func (a *Amender) Relist(ctx context.Context, term Term) error {
-	return a.inTurn(ctx, func() error {
-		_, err := a.relist(ctx, term)
-		return err
-	})
+	for isOutdated := true; isOutdated; {
+		running := a.Plan()
+		mirrors, err := a.list(ctx, term) // Requests must not wait for this.
+		err = a.inTurn(ctx, func() error {
+			if isOutdated = a.Plan() != running; err != nil || isOutdated { // A request has committed another listing.
+				return err
+			}
+			return a.commitListing(ctx, term, mirrors)
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // inTurn calls amend once no other amendment is in progress, and replaces any error with errNeedsStart.
@@ -102,38 +125,51 @@ func (a *Amender) intent(last *pb.Manifest) (intent Intent, err error) {
 	return intent, err
 }
 
-// settle commits the outcomes of requests. It asks the databases only if an outcome depends on them,
-// since a migration may have preceded the statement by a moment.
-func (a *Amender) settle(ctx context.Context, term Term, requests []request.Request) error {
-	attempt, isListed := Attempt{ofClients: requests}, false
-	began := a.env.Clock.Now()
-	for last := term.Manifest(); len(request.Clients.Pending(requests, last)) > 0; last = term.Manifest() {
+// settleAll commits the outcomes of requests. It lists the databases once, if any outcome depends on them.
+func (a *Amender) settleAll(ctx context.Context, term Term, requests []request.Request) error {
+	var mirrors []plannedMirror
+	err := a.settle(ctx, term, Attempt{ofClients: requests}, func() (err error) {
+		if mirrors, err = a.listFor(ctx, term, requests); mirrors == nil || err != nil {
+			return err
+		}
+		return a.commitListing(ctx, term, mirrors)
+	})
+	for _, m := range mirrors {
+		if err != nil && m.outage != nil {
+			a.env.outages.Store(m.Name, m.outage)
+		}
+	}
+	return err
+}
+
+// settle commits the outcomes of the requests of an attempt. It calls relist before the first one that depends on the
+// databases, since a migration may have preceded the statement by a moment.
+func (a *Amender) settle(ctx context.Context, term Term, attempt Attempt, relist func() error) error {
+	isListed := len(a.mirrors) == 0
+	for last := term.Manifest(); len(attempt.pendingOfClients(last)) > 0; last = term.Manifest() {
 		intent, err := a.intent(last)
 		if err != nil {
 			return err
 		}
 		intent = attempt.withStatements(intent, a.env.Job.Outline, last)
 		clients := intent.clients
-		if clients.outcomes == nil || intent.Rebuild != nil {
-			return errNeedsStart
-		}
 		var next *plan.Plan
-		if clients.applied != nil {
+		if clients.outcomes == nil || intent.Rebuild != nil {
+			err = errNeedsStart
+		} else if clients.applied != nil {
 			next, err = a.compileRequests(ctx, intent, last)
 		}
-		_, isMistake := errors.AsType[planner.ClientErrors](err)
-		if !isListed && (isMistake || (next != nil && clients.bindsToDatabase(next))) {
+		if !isListed && (err != nil || (next != nil && clients.bindsToDatabase(next))) {
 			isListed = true
-			if hasChanged, err := a.relist(ctx, term); err != nil {
+			running := a.Plan()
+			if err := relist(); err != nil {
 				return err
-			} else if hasChanged {
+			}
+			if wasOvertaken := !proto.Equal(term.Manifest().Instance, last.Instance); wasOvertaken || a.Plan() != running {
 				continue
 			}
 		}
-		if err == nil {
-			err = checkNotCanceled(ctx, a.env, clients, began)
-		}
-		if _, isCanceled := errors.AsType[canceledRequest](err); isMistake || isCanceled {
+		if _, isMistake := errors.AsType[planner.ClientErrors](err); isMistake {
 			attempt = attempt.blameStatements(clients, err)
 			continue
 		}
@@ -148,40 +184,119 @@ func (a *Amender) settle(ctx context.Context, term Term, requests []request.Requ
 	return nil
 }
 
-// relist lists the mirrors again, and reports whether it has committed a change.
-func (a *Amender) relist(ctx context.Context, term Term) (hasChanged bool, err error) {
+// listFor is like list, but lets other requests overtake those that wait for the listing. If none of the latter
+// is left, it gives up, and returns nil.
+func (a *Amender) listFor(ctx context.Context, term Term, waiting []request.Request) ([]plannedMirror, error) {
+	var mirrors []plannedMirror
+	var listErr error
+	listCtx, cancel := context.WithCancel(ctx)
+	listed := make(chan struct{})
+	go func() {
+		defer close(listed)
+		mirrors, listErr = a.list(listCtx, term)
+	}()
+	defer func() {
+		cancel()
+		<-listed
+	}()
+	isHeld := map[string]bool{}
+	for len(request.Clients.Pending(waiting, term.Manifest())) > 0 {
+		poll := a.env.Clock.NewTimer(overtakingPoll)
+		select {
+		case <-listed:
+			poll.Stop()
+			return mirrors, listErr
+		case <-poll.C:
+		}
+		if err := a.overtake(ctx, term, readOrWarn(ctx, a.env, request.Clients), isHeld); err != nil {
+			return nil, err
+		}
+	}
+	return nil, nil
+}
+
+// overtake settles the requests that need neither a listing nor the outcome of an earlier request. isHeld remembers
+// the ids of the others, so that each is compiled only once.
+func (a *Amender) overtake(ctx context.Context, term Term, requests []request.Request, isHeld map[string]bool) error {
+	try := func(ids ...string) error {
+		return a.settle(ctx, term, Attempt{ofClients: requests, only: ids}, func() error { return errNeedsListing })
+	}
+	for _, r := range request.Clients.Pending(requests, term.Manifest()) {
+		if r.Cancel == "" || isHeld[r.ID] {
+			continue
+		}
+		switch err := try(r.Cancel, r.ID); {
+		case err == nil:
+			clear(isHeld) // Some may have waited only for the canceled request.
+		case errors.Is(err, errNeedsListing): // It undoes a build.
+			isHeld[r.ID] = true
+		default:
+			return err
+		}
+	}
+	var earlier []request.Request
+	for _, r := range request.Clients.Pending(requests, term.Manifest()) {
+		if !isHeld[r.ID] {
+			last := term.Manifest()
+			intent, err := a.intent(last)
+			if err != nil {
+				return err
+			}
+			// The order matters to a client that could not wait for its earlier statement.
+			if clientview.Commutes(intent.clients.job(a.env.Job.Outline, last), earlier, r) {
+				if err := try(r.ID); err == nil {
+					continue
+				} else if !errors.Is(err, errNeedsListing) {
+					return err
+				}
+			}
+		}
+		isHeld[r.ID] = true
+		earlier = append(earlier, r)
+	}
+	return nil
+}
+
+// list lists the mirrors again. The result does not depend on the statements of clients, which may change meanwhile.
+func (a *Amender) list(ctx context.Context, term Term) ([]plannedMirror, error) {
+	return planMirrors(ctx, a.env, LaterIntent(a.flags), term.Manifest())
+}
+
+// commitListing commits a result of list, if that differs from the committed one.
+func (a *Amender) commitListing(ctx context.Context, term Term, mirrors []plannedMirror) error {
 	last, running := term.Manifest(), a.Plan()
 	intent, err := a.intent(last)
 	if err != nil {
-		return false, err
+		return err
 	}
-	mirrors, err := planMirrors(ctx, a.env, intent, last)
-	if err != nil {
-		return false, err
+	if stored := intent.clients.stored; stored != nil {
+		for i := range mirrors {
+			mirror.TraceNames(&mirrors[i].described, stored)
+		}
 	}
 	relisted := new(*running)
 	relisted.Mirrors = describeMirrors(mirrors)
 	if plan.Hash(relisted.Mirrors) == plan.Hash(running.Mirrors) {
-		return false, nil
+		return nil
 	}
 	for _, now := range relisted.Mirrors {
 		hasSameTables := slices.EqualFunc(readTables(running, now), readTables(running, running.MirrorOf(now.Name)),
 			isSameTable)
 		if !hasSameTables || !reflect.DeepEqual(usesOf(relisted, now.Name), usesOf(running, now.Name)) {
-			return false, errNeedsStart
+			return errNeedsStart
 		}
 	}
 	// A new object can also take the place of one that a result uses.
 	next, err := a.compile(ctx, intent, last, mirrors, nil)
 	if err != nil {
-		return false, err
+		return err
 	}
 	if err := commitAmendment(ctx, term, next, nil); err != nil {
-		return false, err
+		return err
 	}
 	a.plan.Store(relisted)
 	a.mirrors = mirrors
-	return true, nil
+	return nil
 }
 
 // readTables returns the tables of a listing that a plan queries, or that have a destination. Each of the

@@ -44,6 +44,7 @@ type Attempt struct {
 	due        []*pb.Result             // see dueInTerm
 	refusals   map[string]*plan.Refusal // of the statements of clients, by id
 	oneRequest bool                     // apply at most one of these, to find out which is to blame
+	only       []string                 // the ids of the requests of clients to settle; nil: all
 	defaults   *connectors.Defaults     // nil: those of the stored plan; see changedDefaults
 	blamed     []blamedRepair
 	findings   findings
@@ -99,6 +100,11 @@ func begin(ctx context.Context, env *Env, flags Flags, a Attempt, head checkpoin
 		a.retry = namesToRetry(a.due)
 	}
 	var start Start
+	defer func() {
+		if !start.MoreRequests { // Otherwise the next start follows at once.
+			env.outages.Clear()
+		}
+	}()
 	apply := func(d Decision) (err error) {
 		if err := checkNotCanceled(ctx, env, d.Intent.clients, began); err != nil {
 			return err

@@ -164,9 +164,15 @@ func (e *clientEdit) cancel(r request.Request, last *pb.Manifest) {
 	e.outcomes = append(e.outcomes, r.Outcome(nil))
 }
 
+// pendingOfClients returns the requests of clients that the attempt may settle.
+func (a Attempt) pendingOfClients(last *pb.Manifest) []request.Request {
+	isLeftOut := func(r request.Request) bool { return a.only != nil && !slices.Contains(a.only, r.ID) }
+	return slices.DeleteFunc(request.Clients.Pending(a.ofClients, last), isLeftOut)
+}
+
 // withRequests applies as many of the pending requests as can share one edit.
 func (e clientEdit) withRequests(outline *plan.Plan, a Attempt, intent Intent, last *pb.Manifest) clientEdit {
-	pending := request.Clients.Pending(a.ofClients, last)
+	pending := a.pendingOfClients(last)
 	if len(pending) == 0 {
 		return e
 	}

@@ -49,6 +49,7 @@ type Env struct {
 	clients   connectors.SharedClients  // for split discovery
 	rehearsed map[string][]mirror.Table // by mirror; see RehearseMirror
 	listings  sync.Map                  // by mirror; see listings
+	outages   sync.Map                  // by mirror; see outageOf
 	turns     sync.Map                  // by mirror; see turnsOf
 	types     planner.TypeCache
 }

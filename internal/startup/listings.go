@@ -63,6 +63,9 @@ type mirrorLister struct {
 
 // newMirrorLister reads the version of the catalog, if the database has one.
 func newMirrorLister(ctx context.Context, env *Env, m *mirror.Mirror) (l *mirrorLister, err error) {
+	if err := env.outageOf(m.Name); err != nil {
+		return nil, err
+	}
 	l = &mirrorLister{env: env, m: m}
 	if kept, ok := env.listings.Load(m.Name); ok {
 		l.listings = kept.(listings)
@@ -121,6 +124,15 @@ func (l *mirrorLister) readSettings(ctx context.Context, db connectors.Configura
 	})
 }
 
+// outageOf returns the error with which the database of a mirror has failed to answer at the end of the previous
+// term, or nil. The start does not ask such a database, because each call may wait for silence.Limit while
+// the job stands still.
+func (e *Env) outageOf(mirror string) error {
+	found, _ := e.outages.Load(mirror)
+	err, _ := found.(error)
+	return err
+}
+
 // newTable is the description of a mirrored table that the job has not read before.
 type newTable struct {
 	schema   *arrow.Schema
@@ -133,6 +145,11 @@ type newTable struct {
 func (e *Env) describeSource(ctx context.Context, n *plan.Node, req connectors.DescribeRequest) (
 	*arrow.Schema, []connectors.Split, error) {
 	source := n.Impl.(connectors.Source)
+	if n.Mirror != nil {
+		if err := e.outageOf(n.Mirror.Name); err != nil {
+			return nil, nil, err
+		}
+	}
 	if n.Mirror == nil || n.Mirror.Role != plan.MirrorQuery || req.Known != nil || e.DryRun {
 		return source.Describe(ctx, req)
 	}

@@ -28,7 +28,7 @@ type mirrorPlanner struct {
 	was    *plan.Plan   // the plan to continue from; empty if there is none
 	// claims lists the tables of each mirror that has been planned. Any other mirror still claims its tables in was.
 	claims      map[string][]plan.MirrorTable
-	unreachable []string                 // the mirrors that keep their earlier listing
+	unreachable map[string]error         // why some mirrors keep their earlier listing
 	listers     map[string]*mirrorLister // by mirror
 }
 
@@ -39,11 +39,12 @@ type plannedMirror struct {
 	tables    []mirror.Table
 	views     []mirror.Table
 	described plan.Mirror
+	outage    error // why it keeps its earlier listing; may be nil
 }
 
 func newMirrorPlanner(env *Env, intent Intent, last *pb.Manifest, was *plan.Plan) *mirrorPlanner {
 	p := &mirrorPlanner{env: env, intent: intent, last: last, was: was, claims: map[string][]plan.MirrorTable{}}
-	p.listers = map[string]*mirrorLister{}
+	p.listers, p.unreachable = map[string]*mirrorLister{}, map[string]error{}
 	for name, tables := range env.rehearsed {
 		p.claims[name] = mirror.Describe(name, tables).Tables
 	}
@@ -107,6 +108,7 @@ func planMirrors(ctx context.Context, env *Env, intent Intent, last *pb.Manifest
 		if intent.clients.stored != nil {
 			mirror.TraceNames(&m.described, intent.clients.stored)
 		}
+		m.outage = p.unreachable[m.Name]
 		all = append(all, m)
 		p.claims[m.Name] = m.described.Copied()
 	}
@@ -125,7 +127,7 @@ func (p *mirrorPlanner) describe(ctx context.Context, m *mirror.Mirror, tables [
 		return now, err
 	}
 	earlier := listedDefinitions(was)
-	if slices.Contains(p.unreachable, m.Name) {
+	if p.unreachable[m.Name] != nil {
 		now.Defaults = was.Defaults
 		now.Definitions, now.Exclusions = m.Admit(earlier, was.Exclusions)
 		maps.Copy(now.Exclusions, was.Exclusions) // The earlier listing lacks these objects.
@@ -162,7 +164,7 @@ func (p *mirrorPlanner) settingsOf(ctx context.Context, m *mirror.Mirror) (conne
 	switch {
 	case !ok || !usesSettings(p.env.Job.Outline, m):
 		return connectors.Settings{}, nil
-	case slices.Contains(p.unreachable, m.Name):
+	case p.unreachable[m.Name] != nil:
 		return p.was.MirrorOf(m.Name).Settings, nil
 	}
 	lister, err := p.listerOf(ctx, m)
@@ -222,7 +224,7 @@ func (p *mirrorPlanner) plan(ctx context.Context, m *mirror.Mirror) ([]mirror.Ta
 		wantsChange := len(p.intent.Resnapshot)+len(p.intent.Rejections)+len(p.intent.retyped) > 0 || isRestored
 		if tables, ok := m.Keep(p.was.MirrorOf(m.Name)); ok && mayWait && !wantsChange && !p.intent.UntilIdle {
 			p.env.noticeOnce(fmt.Sprintf("The database of mirror %q cannot be reached yet: %v", m.Name, err))
-			p.unreachable = append(p.unreachable, m.Name)
+			p.unreachable[m.Name] = err
 			return tables, nil
 		}
 		return nil, err

@@ -28,7 +28,7 @@ func (p *mirrorPlanner) decideViews(ctx context.Context, m *mirror.Mirror, listi
 	for _, r := range p.intent.Rejections {
 		facts.Keyless[r.Operator] = facts.Keyless[r.Operator] || lacksKey(p.was, r)
 	}
-	if !slices.Contains(p.unreachable, m.Name) {
+	if p.unreachable[m.Name] == nil {
 		p.addLostDestinations(ctx, m, facts.Earlier.Views, facts.Replaced)
 		views := m.DecideViews(facts, listing)
 		return views, p.checkDestinations(ctx, facts, views)

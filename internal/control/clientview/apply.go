@@ -99,6 +99,29 @@ func (c Change) Continue(job Job, r request.Request) (Change, error) {
 	return e.Change, nil
 }
 
+// Commutes reports whether it makes no difference to the script, or to which requests are refused, if r is applied
+// before some earlier requests.
+func Commutes(job Job, earlier []request.Request, r request.Request) bool {
+	effectOf := func(requests []request.Request) (script map[plan.Statement]bool, refused map[string]bool) {
+		job := job
+		script, refused = map[plan.Statement]bool{}, map[string]bool{}
+		for _, r := range requests {
+			if change, err := Apply(job, r); err != nil {
+				refused[r.ID] = true
+			} else {
+				job.Script = change.Script
+			}
+		}
+		for _, s := range job.Script {
+			script[s] = true
+		}
+		return script, refused
+	}
+	script, refused := effectOf(append(slices.Clip(earlier), r))
+	otherScript, otherRefused := effectOf(append([]request.Request{r}, earlier...))
+	return maps.Equal(script, otherScript) && maps.Equal(refused, otherRefused)
+}
+
 func (c Change) clone() Change {
 	c.Script = append(make(plan.Script, 0, len(c.Script)+1), c.Script...) // Most statements add one.
 	c.Notices = slices.Clone(c.Notices)

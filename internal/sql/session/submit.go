@@ -312,10 +312,10 @@ func (w *editWaiter) hasLostSharedBuild(job storedJob) bool {
 // unfinishedBuild implements fresh.Options.Awaits.
 func (w *editWaiter) unfinishedBuild(r fresh.Result) string {
 	w.delay.Store(new(w.visibleCause(w.edit.job, r.Delay)))
-	if job, err := decodeJob(r.Commit); err == nil && w.isSettled(job) { // wait handles the other cases
+	if job, err := decodeJob(r.Commit); err == nil && w.isSettled(job) {
 		return w.progress(job)
 	}
-	return ""
+	return r.DescribeOutage() // The request may be waiting for a listing. wait handles the other cases.
 }
 
 func (w *editWaiter) isSettled(job storedJob) bool {

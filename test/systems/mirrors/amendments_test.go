@@ -1,9 +1,16 @@
 package mirrors
 
 import (
+	"io"
+	"net/url"
+	"strings"
+	"sync"
 	"testing"
 
 	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/control/request"
+	"github.com/sabot-stream/sabot/internal/testutil/proxy"
 	"github.com/sabot-stream/sabot/internal/testutil/servertest"
 	"github.com/sabot-stream/sabot/run"
 )
@@ -75,4 +82,95 @@ func testDeclinedTableOfARunningMirror(t *testing.T, server *servertest.Postgres
 	}, job)
 	r.expectProblem("app.b", "logged")
 	job.Kill()
+}
+
+// condition is how a database appears through a proxy.
+type condition int
+
+const (
+	healthy condition = iota
+	silent            // its answers are held back
+	down              // its connections fail
+)
+
+// outage gives all connections of a proxy one condition.
+type outage struct {
+	changed   *sync.Cond
+	condition condition
+}
+
+func (o *outage) set(c condition) {
+	o.changed.L.Lock()
+	defer o.changed.L.Unlock()
+	o.condition = c
+	o.changed.Broadcast()
+}
+
+// answersDuring passes on the answers of a database as far as an outage permits.
+type answersDuring struct {
+	*outage
+	answers io.Reader
+}
+
+func (a answersDuring) Read(b []byte) (int, error) {
+	n, err := a.answers.Read(b)
+	a.changed.L.Lock()
+	defer a.changed.L.Unlock()
+	for a.condition == silent {
+		a.changed.Wait()
+	}
+	if a.condition == down {
+		return 0, io.EOF
+	}
+	return n, err
+}
+
+func testStatementsWhileTheDatabaseIsSilent(t *testing.T, server *servertest.Postgres) {
+	r := newTwins(t, server, "")
+	database := &outage{changed: sync.NewCond(new(sync.Mutex))}
+	address, err := url.Parse(r.from.URL)
+	if err != nil {
+		t.Fatal(err)
+	}
+	address.Host = proxy.To(t, address.Host, func(requests, answers io.Reader) (io.Reader, io.Reader) {
+		return requests, answersDuring{database, answers}
+	}).Addr
+	r.mirror = strings.Replace(r.mirror, r.from.URL, address.String(), 1)
+	r.Opt.Notice = func(text string) {
+		if strings.Contains(text, `mirror "db" cannot be reached`) { // The start that follows must not ask again.
+			database.set(silent)
+		}
+	}
+	r.start()
+	defer r.job.Kill()
+	defer database.set(healthy)
+	r.send(`create materialized view meters.dropped as table orders; create materialized view meters.kept as table orders;
+		create view meters.plain as table meters.kept`)
+	submit := func(text string) request.Request {
+		return r.submit(request.Action{Statements: []request.Statement{{Text: text, IsDefaultPath: true}}})
+	}
+	const impatient = "set statement_timeout = '25s';" // The job waits for silence.Limit.
+
+	database.set(silent)
+	waiting := []request.Request{
+		submit("create view meters.typo as select cnts from orders"),
+		submit("drop materialized view meters.dropped"),
+		submit("create view meters.later as select abs(count) from meters.script"),
+		submit("comment on view meters.later is 'it needs the previous request'"),
+	}
+	r.send(impatient + "comment on materialized view meters.kept is 'it is read along with them'")
+	r.send(impatient + "drop view meters.plain")
+	canceled := submit("drop materialized view meters.kept")
+	r.submit(request.Action{Cancel: canceled.ID})
+	r.Wait(r.job, "the cancellation", func(m *pb.Manifest) bool { return request.Clients.IsSettled(m, canceled) })
+	for _, w := range waiting {
+		if request.Clients.IsSettled(r.Manifest(), w) {
+			t.Errorf("%s has not waited for the listing", w.Statements[0].Text)
+		}
+	}
+
+	database.set(down)
+	r.send(impatient + "comment on view meters.later is 'last'")
+	r.expect(`select relname, obj_description(oid) from pg_class
+		where relname in ('dropped', 'kept', 'plain', 'typo', 'later')`, "kept,it is read along with them later,last")
 }

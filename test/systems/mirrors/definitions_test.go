@@ -100,6 +100,7 @@ func TestDefinitionsOfTheDatabase(t *testing.T) {
 	t.Run("settings", func(t *testing.T) { testSettingsOfTheDatabase(t, server) })
 	t.Run("changed defaults", func(t *testing.T) { testChangedDefaults(t, server) })
 	t.Run("unused changes", func(t *testing.T) { testUnusedChanges(t, server) })
+	t.Run("silent database", func(t *testing.T) { testStatementsWhileTheDatabaseIsSilent(t, server) })
 	t.Run("declined table", func(t *testing.T) { testDeclinedTableOfARunningMirror(t, server) })
 	t.Run("layers", func(t *testing.T) { testLayersOfARestrictedOwner(t, server) })
 	t.Run("costly views", func(t *testing.T) { testCostlyViews(t, server) })
