@@ -184,6 +184,20 @@ func (x *execution) findersOfStatement() (finders []finder) {
 // changes the job would therefore notice only at its next listing.
 func (x *execution) mayUseListing(c *published.Catalog, finders []finder) bool {
 	texts := []string{x.Tree.Pos().In(x.Source)}
+	isOwn := func(call *parser.Call) bool { return len(x.scope.functions.Named(call.Written.Name)) > 0 }
+	callsOwn := slices.ContainsFunc(parser.NodesOf[*parser.Call](x.Tree), isOwn)
+	for _, table := range parser.NodesOf[*parser.TableRef](x.Tree) {
+		local, err := x.lookup(table.Name)
+		if err != nil {
+			continue
+		}
+		for r := range local.closure() {
+			if r.view != nil {
+				texts = append(texts, r.view.Query.In(r.view.Source))
+				callsOwn = callsOwn || len(r.calls) > 0
+			}
+		}
+	}
 	for _, find := range finders {
 		found, _ := find.in(c)
 		if found.named == nil {
@@ -203,15 +217,29 @@ func (x *execution) mayUseListing(c *published.Catalog, finders []finder) bool {
 	}
 	// The statement is not bound yet, so any mention of a function or a type counts.
 	text := strings.ToLower(strings.Join(texts, " "))
-	words := strings.FieldsFunc(text, func(r rune) bool { return r != '_' && !unicode.IsLetter(r) && !unicode.IsDigit(r) })
+	words := wordsOf(text)
+	// Unicode escapes can spell any name, and a function of the DB can call any other.
+	hidesNames := strings.Contains(text, `u&"`) || callsOwn
+	isMentioned := func(name string) bool { // A quoted name may consist of several words, or of none.
+		return !slices.ContainsFunc(wordsOf(name), func(word string) bool { return !slices.Contains(words, word) })
+	}
+	// The text of a plain view keeps the names from before a rename.
+	wasMentioned := func(f plan.FormerName) bool { return f.Name != "" && isMentioned(f.Name) }
 	for _, m := range c.Plan.Mirrors {
 		for _, d := range m.Definitions {
-			if !d.IsRelation() && d.SQL != "" && slices.Contains(words, strings.ToLower(d.Name)) {
+			isUsable := !d.IsRelation() && d.SQL != ""
+			if isUsable && (hidesNames || isMentioned(d.Name) || slices.ContainsFunc(d.Formerly, wasMentioned)) {
 				return true
 			}
 		}
 	}
 	return false
+}
+
+// wordsOf returns the runs of letters, digits and underscores in a text, in lower case.
+func wordsOf(text string) []string {
+	isSeparator := func(r rune) bool { return r != '_' && !unicode.IsLetter(r) && !unicode.IsDigit(r) }
+	return strings.FieldsFunc(strings.ToLower(text), isSeparator)
 }
 
 // waitAmong describes a build or an outage that holds up one of some relations, or returns "".

@@ -1,6 +1,7 @@
 package mirrors
 
 import (
+	"fmt"
 	"io"
 	"net/url"
 	"strings"
@@ -49,6 +50,18 @@ func testUnusedChanges(t *testing.T, server *servertest.Postgres) {
 	r.expect(fresh+"table meters.doubled", "40")
 	r.from.Exec("create or replace function twice(int) returns int return 200 * $1")
 	r.expect(fresh+"select twice(count::int) from meters.script", "400")
+	r.from.Exec(`alter function twice rename to "times$n"`)
+	r.expect(fresh+"table meters.doubled", "400")
+	for i, query := range []string{
+		"table meters.doubled",
+		`select "times$n"(count::int) from meters.script`,
+		`create temporary view own as select "times$n"(count::int) from meters.script;` + fresh + "table own",
+		`create temporary function own(int) returns int return "times$n"($1);` + fresh +
+			"select own(count::int) from meters.script",
+	} {
+		r.from.Exec(fmt.Sprintf(`create or replace function "times$n"(int) returns int return %d`, i))
+		r.expect(fresh+query, fmt.Sprint(i))
+	}
 	r.from.Exec("create or replace view unused as select -id as id from notes")
 	r.expect(fresh+"table unused", "-1")
 	r.from.Exec(`create table others (id int primary key); insert into others values (7);
