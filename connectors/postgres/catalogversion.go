@@ -32,10 +32,38 @@ const serverRun = `concat_ws(' ', ` + startedAt + `, pg_is_in_recovery(), pg_con
 // transactions, so it would not show that one of them has ended.
 const activity = `case when pg_is_in_recovery() then '' else ` + serverRun + ` || ' ' || pg_current_snapshot() end`
 
+// temporaryObjects defines the temporary schemas and relations, and the parts of these.
+const temporaryObjects = `with
+	schemas as (select tableoid, oid from pg_namespace where nspname ~ '^pg_(toast_)?temp_'),
+	relations as (select tableoid, oid from pg_class where relpersistence = 't'),
+	objects as (table schemas union all table relations
+		union all select tableoid, oid from pg_type where typnamespace in (select oid from schemas)
+		union all select tableoid, oid from pg_constraint where conrelid in (select oid from relations)
+		union all select tableoid, oid from pg_attrdef where adrelid in (select oid from relations))`
+
+// relevantRows has the conditions for the catalogs of which a version covers only a part. Many applications
+// create temporary tables all the time, and no listing shows them.
+var relevantRows = map[string]string{
+	"pg_attrdef":    "adrelid not in (select oid from relations)",
+	"pg_attribute":  "attrelid not in (select oid from relations)",
+	"pg_class":      "relpersistence <> 't'",
+	"pg_constraint": "conrelid not in (select oid from relations)",
+	"pg_index":      "indrelid not in (select oid from relations)",
+	"pg_namespace":  "oid not in (select oid from schemas)",
+	"pg_type":       "typnamespace not in (select oid from schemas)",
+
+	"pg_database": "datname = current_database()",
+	"pg_depend": "(classid, objid) not in (table objects) and classid not in ('" +
+		strings.Join(publicationCatalogs, "'::regclass, '") + "'::regclass)",
+}
+
 // versionQuery returns the activity, and digests of the other catalogs and of the publicationCatalogs.
 func versionQuery() string {
 	rows := func(catalogs ...string) (queries []string) {
 		for _, from := range catalogs {
+			if condition := relevantRows[from]; condition != "" {
+				from += " where " + condition
+			}
 			queries = append(queries, "select hash_record_extended((xmin, ctid), tableoid::bigint) from "+from)
 		}
 		return queries
@@ -43,11 +71,9 @@ func versionQuery() string {
 	digest := func(queries []string) string {
 		return "(select concat(count(*), ' ', sum(hash)) from (" + strings.Join(queries, " union all ") + ") x(hash))"
 	}
-	others := append(rows(versionedCatalogs...), rows(
-		"pg_database where datname = current_database()",
-		"pg_depend where classid not in ('"+strings.Join(publicationCatalogs, "'::regclass, '")+"'::regclass)")...)
+	others := append(rows(versionedCatalogs...), rows("pg_database", "pg_depend")...)
 	others = append(others, "select hashtextextended(r::text, 0) from pg_roles r") // pg_authid needs a superuser.
-	return fmt.Sprintf("select %s, %s || ' ' || %s, %s", activity, serverRun, digest(others),
+	return fmt.Sprintf("%s select %s, %s || ' ' || %s, %s", temporaryObjects, activity, serverRun, digest(others),
 		digest(rows(publicationCatalogs...)))
 }
 

@@ -108,6 +108,7 @@ func TestEqualVersionsHaveEqualListings(t *testing.T) {
 			before := h.version
 			h.db.Exec("insert into t values (1)", "comment on table t is 'harmless'", "vacuum analyze t")
 			h.migrate("create table temporary (); drop table temporary")
+			h.migrate("create temporary table scratch (id serial primary key, m mood, n int check (f(n) > 0), note text)")
 			if h.version.Tables != before.Tables || h.version.Activity == before.Activity {
 				t.Errorf("writes must change only the activity of %v, but the version is %v", before, h.version)
 			}
