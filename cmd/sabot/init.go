@@ -180,8 +180,8 @@ func printMigration(w io.Writer, s *survey.Survey, m *inplace.Migration) {
 	}
 	for _, x := range s.SetAside {
 		for _, statement := range x.KeySQL {
-			// up.sql publishes the tables.
-			if s.IsReadByView(x.Table) && !strings.HasPrefix(statement, "alter publication") {
+			// The next up.sql will grant and publish the table.
+			if s.IsReadByView(x.Table) && strings.HasPrefix(statement, "alter table") {
 				keySQL = append(keySQL, statement+";")
 			}
 		}

@@ -1,8 +1,10 @@
 package main
 
 import (
+	"fmt"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -17,14 +19,17 @@ func TestInitInPlace(t *testing.T) {
 		"create table log (line text); insert into log values ('a'), ('a')",
 		`create schema "Sales"; create materialized view "Sales"."it's a log" as table log`,
 		"create function twice(text) returns text immutable language sql return $1 || $1",
-		"create materialized view lines as select line, count(*) from log group by line")
+		"create materialized view lines as select line, count(*) from log group by line",
+		"create index on lines (twice(line))")
 	url := strings.Replace(db.URL, "//postgres@", "//job@", 1)
 	t.Setenv("PGURL", url)
 	t.Chdir(t.TempDir())
 	initialize := []string{"init", "shop", "--from", url, "--in-place"}
 	printed := says(t, 1, initialize, "public.lines: it needs a primary key", "nothing was written")
 	db.Exec(regexp.MustCompile(`(?m)^ +alter .*;$`).FindAllString(printed, -1)...)
-	says(t, 0, initialize, "up.sql turns 2 of the database's 2 materialized views")
+	printed = says(t, 0, []string{"init", "first", "--from", url, "--in-place"}, "up.sql turns 1 of")
+	db.Exec("reset role", regexp.MustCompile(`GRANT .*`).FindString(printed), "set role app")
+	says(t, 0, initialize, "up.sql turns 2 of the database's 2 materialized views", "# as app")
 	execute := func(file string) {
 		script, err := os.ReadFile(file)
 		if err != nil {
@@ -34,5 +39,15 @@ func TestInitInPlace(t *testing.T) {
 	}
 	execute("shop/up.sql")
 	says(t, 1, []string{"init", "again", "--from", url, "--in-place"}, "already has a schema named sabot")
+	for i, change := range []string{"insert into log values ('a'), (null)", "delete from log where line is null"} {
+		db.Exec(change)
+		says(t, 0, []string{"run", "shop/job.sql", "--until-idle"})
+		want := []string{fmt.Sprint(4-i, ",", 2-i)}
+		got := db.Rows(`select count(*), (select count(*) from lines) from "Sales"."it's a log"`)
+		if !slices.Equal(got, want) {
+			t.Errorf("after %s: got %q, want %q", change, got, want)
+		}
+	}
+	says(t, 0, []string{"rm", "shop", "--yes"})
 	execute("shop/down.sql")
 }

@@ -152,7 +152,7 @@ func TestWhichViewsStay(t *testing.T) {
 	}
 	want := []string{
 		"public.totals",
-		"public.cities", ` btree ("n")`, ` spgist ("city")`,
+		"public.cities", ` spgist ("city")`,
 		"public.best_ids", ` btree ("id")`,
 		"public.never_refreshed", ` btree ("customer")`, ` spgist ("token")`,
 		`"Sales; --"."it's $do$ ""\ :x"`, ` btree ("a'b")`,
@@ -258,7 +258,7 @@ func TestRefresh(t *testing.T) {
 		// answerWith plays the job for one call, which must ring, and hold no lock on the table.
 		const now, later = "clock_timestamp()", "'infinity'"
 		answerWith := func(row string, conn *pgx.Conn, sql string) string {
-			const bell = "select last_value from sabot.requests"
+			const bell = "select coalesce(pg_sequence_last_value('sabot.requests'), 0)"
 			rung, result := s.Int(bell), make(chan string, 1)
 			go func() { result <- answer(s.Context(), conn, sql) }()
 			tier.Wait(s.T, "a request", func() bool { return s.Int(bell) != rung })
@@ -285,7 +285,6 @@ func TestRefresh(t *testing.T) {
 				s.Errorf("with the row %s: got %q, want %q", row, got, c.want)
 			}
 		}
-		s.Exec("alter sequence sabot.requests restart") // as after a crash
 		for _, sql := range []string{"begin; " + call, call} {
 			if got := answerWith("'current', null, "+now+", "+lsn+", "+now, clerk, sql); got != "" {
 				s.Errorf("%s: %s", sql, got)

@@ -126,9 +126,7 @@ declare
 begin
   select * into progress from sabot.views where name = view;
   if asks and (found or exists (select from sabot.tables() where name = view)) then
-    if nextval('sabot.requests') = 1 then -- The first call does not change last_value.
-      perform nextval('sabot.requests');
-    end if;
+    perform nextval('sabot.requests');
   end if;
   return progress;
 end $$;

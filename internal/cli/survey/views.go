@@ -183,7 +183,7 @@ func (t *trial) viewOf(d plan.MirrorDefinition) *View {
 		}
 		return v
 	}
-	v.Tables = described.Tables
+	v.Tables, v.Key = described.Tables, described.Key
 	var keyless []string
 	for _, table := range t.keyless {
 		if slices.Contains(v.Tables, table) {

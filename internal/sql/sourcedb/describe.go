@@ -27,6 +27,7 @@ const (
 type Description struct {
 	Columns *arrow.Schema
 	Tables  []plan.Target
+	Key     []string // the first set of columns that the query proves unique; nil if there is none
 }
 
 // Describe binds a view that a mirror without a destination has listed, or says why no query can read it.
@@ -67,6 +68,12 @@ func Describe(m plan.Mirror, schema, name string) (_ *Description, err error) {
 		fields = append(fields, b.Field(o))
 	}
 	described.Columns = arrow.NewSchema(fields, nil)
+	for _, key := range b.ProvenKeys(r) {
+		if b.CanBeKey(r, key) {
+			described.Key = key
+			break
+		}
+	}
 	return described, nil
 }
 
