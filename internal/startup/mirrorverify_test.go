@@ -58,7 +58,9 @@ func TestOnlyQuietTablesAreVerified(t *testing.T) {
 	}
 	env := &Env{Job: Job{Outline: &plan.Plan{}}, Clock: clock.Real(), Notice: func(string) {}}
 	p := newMirrorPlanner(env, Intent{}, last, &plan.Plan{Mirrors: []plan.Mirror{was}})
-	got := slices.Sorted(maps.Keys(p.lostDestinations(t.Context(), m)))
+	lost := map[string]bool{}
+	p.addLostDestinations(t.Context(), m, was.Tables, lost)
+	got := slices.Sorted(maps.Keys(lost))
 	if want := []string{plan.MirrorSinkOf("quiet")}; !slices.Equal(got, want) {
 		t.Errorf("the lost destinations are %q, want %q", got, want)
 	}

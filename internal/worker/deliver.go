@@ -61,7 +61,7 @@ func deliver(
 func (p *publisher) parts(
 	ctx context.Context, manifest *pb.Manifest, o *pb.Output, sink connectors.Sink, sections []*pb.Section, start bool,
 ) (readPart, error) {
-	if p.mirrors[o.Sink] != "" && len(o.Sections) == 0 {
+	if p.mirrors[o.Sink] != "" && len(o.Sections) == 0 && !checkpoint.Reconciles(o) {
 		return withoutRows(o.Schema), nil
 	}
 	rest := p.sections.all(ctx, manifest, sections)

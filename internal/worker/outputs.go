@@ -85,6 +85,9 @@ func (o *outputs) open(manifest *pb.Manifest) map[lane.OutputSlot]*openOutput {
 			// Only its owner sees the predecessors of a job-wide output.
 			waits: out.Merged && (out.Group != o.group || checkpoint.Waits(manifest, out)),
 		}
+		if out.Truncate { // It changes the destination even without rows, so it must reach a size.
+			x.bytes = 1
+		}
 		for _, s := range out.Sections {
 			if s.StartsPart {
 				x.part = x.bytes

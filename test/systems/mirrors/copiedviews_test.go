@@ -30,6 +30,7 @@ var shapes = map[string]struct{ query, uniqueIndex, key string }{
 		"on c.id = o.customer group by 1, 2", "", "city size"},
 	"total":    {"select sum(cents) as cents from orders", "", "_row_id"},
 	"repeated": {"select size, weight, code, tags, note from orders o join customers c on c.id = o.customer", "", "_row_id"},
+	"empty":    {"select id from orders where cents < -1e6", "", "id"},
 	"constant": {"select 1 as one union all select 1", "", "_row_id"},
 	// A unique index accepts any number of nulls.
 	"unmatched": {"select o.id, c.city from customers c left join orders o on o.customer = c.id and o.id < 4", "id", "_row_id"},
@@ -176,6 +177,7 @@ func TestCopiedViewsFollowMigrations(t *testing.T) {
 		{query: "select size, max(cents) as cents from orders group by size"},
 		{query: "select size, cents from orders"},
 		{query: "select size, cents from orders", also: "drop table live.v"},
+		{query: "select size, cents from orders where id < 0"},
 		{query: "select cents from live.v", problem: "reads itself"},
 		{query: "select n + 1 as cents from live.neighbor"},
 		{query: "select id as _row_id from orders", problem: "reserved"},

@@ -300,3 +300,39 @@ func TestTableThatIsTakenBackStaysAsItIs(t *testing.T) {
 		t.Errorf("%s\n%+v", d, p.view("v"))
 	}
 }
+
+// A migration holds up the first copy, and another one waits for a write of the job.
+func TestJobNeitherEmptiesNorBlocksATable(t *testing.T) {
+	tier.Integration(t)
+	t.Parallel()
+	const query = "select id, cents from orders"
+	p := newInPlace(t, sharedPostgres.Get(t), "create materialized view v as "+query+
+		"; create materialized view other as select id from customers")
+	t.Cleanup(p.from.DropSlots)
+	p.queries["v"], p.queries["other"] = query, "select id from customers"
+	migration := p.from.For(t)
+	p.background(run.Run)
+	p.expectCurrent("other", func() {})
+	p.asOwner("create table late (id int primary key); insert into late select id from orders; grant select on late " +
+		"to keeper; alter publication sabot_meters add table late")
+
+	migration.Exec("begin; lock table late")
+	p.redefine("v", "select id, cents from orders join late using (id)", "")
+	for range 3 {
+		p.asOwner("insert into customers select max(id) + 1 from customers")
+		p.expectCurrent("other", func() {})
+		if d := differsFromQuery(p.from, "v", query); d != "" {
+			t.Fatal(d)
+		}
+	}
+	migration.Exec("commit")
+	p.expectCurrent("v", func() {})
+
+	p.from.Exec(`create function stall() returns trigger language plpgsql as 'begin perform pg_sleep(3600); end';
+		create trigger stall after update on v execute function stall(); update orders set cents = 1`)
+	tier.Wait(t, "the job to write", func() bool {
+		return p.from.Int("select count(*) from pg_stat_activity where datname = current_database() and wait_event = 'PgSleep'") > 0
+	})
+	p.from.Transact(fmt.Sprintf("set local lock_timeout = '%s'; drop trigger stall on v", tier.Timeout))
+	p.expectCurrent("v", func() {})
+}
