@@ -122,7 +122,8 @@ func (w *writer) checkPrivileges(ctx context.Context, t *table) error {
 }
 
 func (w *writer) checkTemporary(f *findings) {
-	if user := quoteIfNeeded(w.Config().User); !w.temporary {
+	if !w.temporary {
+		user := quoteIfNeeded(w.Config().User)
 		f.add("grant temporary on database "+quoteIfNeeded(w.Config().Database)+" to "+user,
 			"user %s lacks permission to create temporary tables", user)
 	}

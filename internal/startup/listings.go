@@ -59,6 +59,8 @@ type mirrorLister struct {
 	listings
 	env *Env
 	m   *mirror.Mirror
+
+	isPartial bool // as in the last result of listDefinitions
 }
 
 // newMirrorLister reads the version of the catalog, if the database has one.

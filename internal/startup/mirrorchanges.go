@@ -2,6 +2,7 @@ package startup
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"reflect"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/plan/mirror"
 )
@@ -48,6 +50,11 @@ func CheckMirror(ctx context.Context, env *Env, intent Intent, p *plan.Plan, man
 	views, err := planner.decideViews(ctx, m, now)
 	if err == nil && !slices.EqualFunc(mirror.Describe(name, views).Views, was.Views, isSameTable) {
 		return connectors.ErrReplan
+	}
+	// A listing keeps the earlier text of a definition that it cannot read. A round must not take that for current.
+	isCurrent := CurrencyCheck(p, name)
+	if err == nil && planner.listers[name].isPartial && isCurrent != nil && !isCurrent(ctx) {
+		return base.WithKind(base.Retry, errors.New("a definition has changed, and cannot be read while its tables are locked"))
 	}
 	return err
 }

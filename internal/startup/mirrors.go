@@ -140,6 +140,7 @@ func (p *mirrorPlanner) describe(ctx context.Context, m *mirror.Mirror, tables [
 	req := p.request(m)
 	req.Matches = m.MatchesDefinition
 	listed, err := lister.listDefinitions(ctx, definer, req, earlier)
+	lister.isPartial = listed.IsPartial
 	now.Defaults = listed.Defaults
 	now.Definitions, now.Exclusions = m.Admit(listed.All, was.Exclusions)
 	return now, err

@@ -7,6 +7,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kfake"
+
+	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/testutil/servertest"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
@@ -215,4 +218,32 @@ func TestCopiedViewSparesRowsOfOthers(t *testing.T) {
 	r.expectCopy("v", "select 0 as id")
 	r.run("shop.wanted.v")
 	r.expectCopy("v", query)
+}
+
+// Iceberg's identifier fields cannot be null, and neither can the keys of a compacted topic.
+func TestViewsAreCopiedToOtherDestinations(t *testing.T) {
+	const query = "select city, count(*) as n from customers group by city"
+	r := newViewsRig(t, "create view wanted.v as "+query)
+	kafka, err := kfake.NewCluster(kfake.NumBrokers(1))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(kafka.Close)
+	lake := t.TempDir()
+	r.more = fmt.Sprintf(`
+		create mirror lake from (%[1]s) to (connector = 'iceberg', url = '%[2]s/{table}') with (views = array['wanted.*']);
+		create mirror events from (%[1]s) to (connector = 'kafka', brokers = '%[3]s', topic = '{table}', format = 'json')
+			with (views = array['wanted.*']);`, r.source(), lake, kafka.ListenAddrs()[0])
+	for _, change := range []string{"", "update customers set city = null where id = 1", "delete from customers where city is null"} {
+		r.from.Exec(change)
+		r.run()
+		want := sortedRows(r.from, rowsQuery("wanted.v", []string{"city", "n"}))
+		at := lake + "/v"
+		if d := r.lakeDiffers(map[string]string{at: rowsQuery("t", []string{"city", "n"})}, map[string][]string{at: want}); d != "" {
+			t.Error(d)
+		}
+		if failed := checkpoint.FailedResults(r.Manifest()); failed != nil {
+			t.Fatal(failed)
+		}
+	}
 }

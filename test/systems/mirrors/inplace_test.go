@@ -4,6 +4,7 @@ import (
 	"context"
 	"flag"
 	"fmt"
+	"log/slog"
 	"maps"
 	"slices"
 	"strings"
@@ -276,7 +277,7 @@ func TestRefreshSaysWhyAViewIsSetAside(t *testing.T) {
 		p.redefine("v", good, "update orders set cents = cents + 1")
 		p.expectCurrent("v", running)
 	}
-	p.redefine("v", "select id, cents, size from orders", "alter table v add size size")
+	p.redefine("v", "select id, cents::bigint, size from orders", "alter table v alter cents type bigint, add size size")
 	p.expectCurrent("v", running)
 }
 
@@ -293,7 +294,12 @@ func TestTableThatIsTakenBackStaysAsItIs(t *testing.T) {
 	if d := differsFromQuery(p.from, "v", "select id from orders"); d != "" || p.view("v").Active() {
 		t.Errorf("%s\n%+v", d, p.view("v"))
 	}
-	p.from.Exec("alter table v add constraint kept_by_sabot check (true)")
+	p.from.Exec("alter table v add constraint kept_by_sabot check (true); alter schema sabot rename to away")
+	p.run()
+	if problem := p.view("v").Problem; !strings.Contains(problem, "run the migration") {
+		t.Errorf("without the schema sabot, the view has the problem %q", problem)
+	}
+	p.from.Exec("alter schema away rename to sabot")
 	p.redefine("v", "select id, size from orders where id < 5", "") // The job owns the table, so it adds the column.
 	p.run()
 	if d := differsFromQuery(p.from, "v", p.queries["v"]); d != "" {
@@ -301,29 +307,22 @@ func TestTableThatIsTakenBackStaysAsItIs(t *testing.T) {
 	}
 }
 
-// A migration holds up the first copy, and another one waits for a write of the job.
+// A migration holds up a copy, and another one waits for a write of the job.
 func TestJobNeitherEmptiesNorBlocksATable(t *testing.T) {
 	tier.Integration(t)
 	t.Parallel()
 	const query = "select id, cents from orders"
-	p := newInPlace(t, sharedPostgres.Get(t), "create materialized view v as "+query+
-		"; create materialized view other as select id from customers")
+	p := newInPlace(t, sharedPostgres.Get(t), "create materialized view v as "+query)
 	t.Cleanup(p.from.DropSlots)
-	p.queries["v"], p.queries["other"] = query, "select id from customers"
+	p.queries["v"] = query
 	migration := p.from.For(t)
+	migration.Exec("begin; update customers set city = city") // A new slot waits for open transactions.
 	p.background(run.Run)
-	p.expectCurrent("other", func() {})
-	p.asOwner("create table late (id int primary key); insert into late select id from orders; grant select on late " +
-		"to keeper; alter publication sabot_meters add table late")
-
-	migration.Exec("begin; lock table late")
-	p.redefine("v", "select id, cents from orders join late using (id)", "")
-	for range 3 {
-		p.asOwner("insert into customers select max(id) + 1 from customers")
-		p.expectCurrent("other", func() {})
-		if d := differsFromQuery(p.from, "v", query); d != "" {
-			t.Fatal(d)
-		}
+	tier.Wait(t, "the job to report the copy", func() bool {
+		return p.from.Int("select count(*) from sabot.views where state = 'copying'") > 0
+	})
+	if d := differsFromQuery(p.from, "v", query); d != "" {
+		t.Fatal(d)
 	}
 	migration.Exec("commit")
 	p.expectCurrent("v", func() {})
@@ -331,8 +330,40 @@ func TestJobNeitherEmptiesNorBlocksATable(t *testing.T) {
 	p.from.Exec(`create function stall() returns trigger language plpgsql as 'begin perform pg_sleep(3600); end';
 		create trigger stall after update on v execute function stall(); update orders set cents = 1`)
 	tier.Wait(t, "the job to write", func() bool {
-		return p.from.Int("select count(*) from pg_stat_activity where datname = current_database() and wait_event = 'PgSleep'") > 0
+		return p.from.Int(`select count(*) from pg_stat_activity
+			where datname = current_database() and wait_event = 'PgSleep'`) > 0
 	})
-	p.from.Transact(fmt.Sprintf("set local lock_timeout = '%s'; drop trigger stall on v", tier.Timeout))
+	p.from.Transact(fmt.Sprintf("set local lock_timeout = %d; drop trigger stall on v", tier.Timeout.Milliseconds()))
 	p.expectCurrent("v", func() {})
+}
+
+// The server cannot print a definition while one of its tables is locked.
+func TestRefreshWaitsForALockedDefinition(t *testing.T) {
+	tier.Integration(t)
+	t.Parallel()
+	p := newInPlace(t, sharedPostgres.Get(t), "create view input as select id from orders; "+
+		"create materialized view v as table input")
+	t.Cleanup(p.from.DropSlots)
+	p.queries["v"] = "table input"
+	p.run()
+	p.asOwner("create or replace view input as select id from orders where id < 5")
+	migration := p.from.For(t)
+	migration.Exec("begin; lock table input")
+	unlock := sync.OnceFunc(func() { migration.Exec("commit") })
+	p.Opt.Log = slog.New(slog.NewTextHandler(onLine{"cannot be read while its tables are locked", unlock}, nil))
+	p.background(run.Run)
+	p.expectCurrent("v", func() {})
+}
+
+// onLine is a log that calls a function for each line with some text.
+type onLine struct {
+	text string
+	call func()
+}
+
+func (o onLine) Write(line []byte) (int, error) {
+	if strings.Contains(string(line), o.text) {
+		o.call()
+	}
+	return len(line), nil
 }

@@ -103,3 +103,18 @@ views() {
 		15
 	END
 }
+
+copied() {
+	pg <<-'END'
+		create table orders (id int primary key, city text, amount int);
+		insert into orders values (1, 'Bonn', 10), (2, 'Bonn', 5), (3, null, 7);
+		create schema reports;
+		create view reports.revenue as select city, sum(amount) as amount from orders group by city;
+	END
+	follow
+	run reports.sql
+	expect pg 'select * from live.revenue order by 1' <<-'END'
+		Bonn,15
+		,7
+	END
+}
