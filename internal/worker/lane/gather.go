@@ -176,6 +176,7 @@ func sendPieces(to []target, pieces [][]*batch.Batch) (err error) {
 		if len(piece) > 1 {
 			b, err = batch.Concat(piece)
 		}
+		clear(piece) // Releasing a batch frees nothing while it is reachable, and send may wait for a spill.
 		if err == nil {
 			err = send(to, b)
 		}
@@ -185,7 +186,6 @@ func sendPieces(to []target, pieces [][]*batch.Batch) (err error) {
 			}
 			return err
 		}
-		clear(piece)
 	}
 	return nil
 }

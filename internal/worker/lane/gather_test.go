@@ -4,11 +4,14 @@ import (
 	"encoding/binary"
 	"errors"
 	"math/rand/v2"
+	"runtime"
 	"testing"
+	"weak"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/internal/operators/operator"
 	"github.com/sabot-stream/sabot/internal/rows/rowkey"
 	"github.com/sabot-stream/sabot/internal/worker/exchange"
 	"github.com/sabot-stream/sabot/objstate"
@@ -34,6 +37,44 @@ func TestWaitingRowsCountAsState(t *testing.T) {
 	}
 	if memory.Used() != 0 || len(op.batches) != 1 {
 		t.Errorf("at the barrier, %d bytes are charged, and %d batches have passed", memory.Used(), len(op.batches))
+	}
+}
+
+// partsWatcher counts the batches that the garbage collector cannot free while it runs.
+type partsWatcher struct {
+	flushCounter
+	parts []weak.Pointer[batch.Batch]
+	kept  int
+}
+
+func (o *partsWatcher) Batch(in int, b *batch.Batch, out operator.Collector) error {
+	runtime.GC()
+	for _, part := range o.parts {
+		if part.Value() != nil {
+			o.kept++
+		}
+	}
+	return o.flushCounter.Batch(in, b, out)
+}
+
+// Only one copy of a step is charged, so its parts must be garbage once they are concatenated.
+func TestAStepIsHeldOnce(t *testing.T) {
+	op := &partsWatcher{}
+	l := newBufferingLane(&op.flushCounter, nil)
+	l.nodes[0].op, l.isPaged = op, true
+	l.gatherer = &gatherer{lane: l, set: &Set{}, waiting: make([][]*batch.Batch, 1), limit: 1 << 19}
+	for range 2 {
+		b := numberedRows(rand.New(rand.NewPCG(1, 2)), 10, 0, 10)
+		op.parts = append(op.parts, weak.Make(b))
+		if err := l.receive(exchange.Event{Batch: b}, b); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := l.gatherer.flush(); err != nil {
+		t.Fatal(err)
+	}
+	if op.kept > 0 || len(op.batches) != 1 {
+		t.Errorf("the operator got %d batches, while %d parts were still in memory", len(op.batches), op.kept)
 	}
 }
 
