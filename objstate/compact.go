@@ -125,7 +125,7 @@ func (m *Merges) Compact(i int, c Compaction, write func(seg []byte, o Output) e
 // inputBytes estimates the size of the input blocks that lie within their bounds.
 func inputBytes(segs []*segment.Reader, inputs []Ref) (n int64) {
 	for i, s := range segs {
-		for _, b := range s.Blocks() {
+		for _, b := range s.Blocks().All() {
 			if inputs[i].Bounds.Contains(binary.BigEndian.Uint32(b.First)) {
 				n += b.Length()
 			}

@@ -249,7 +249,7 @@ func TestCompactTakesBlocksOver(t *testing.T) {
 				t.Fatal(err)
 			}
 			over, below := 0, 0
-			for _, b := range old.Blocks() {
+			for _, b := range old.Blocks().All() {
 				found := bytes.Contains(seg, m.objects["0"][b.Offset:b.Offset+b.Length()])
 				if binary.BigEndian.Uint32(b.Last) < 1<<31 {
 					below++

@@ -187,10 +187,10 @@ func (q *query) plan(number int, l *level) {
 		if w.within != nil && !w.within.meets(l.Period) {
 			continue
 		}
-		if b = l.seg.SeekBlock(q.hashes[j], b); b < len(blocks) && w.compareRow(blocks[b].Last) < 0 {
-			b += sort.Search(len(blocks)-b, func(k int) bool { return w.compareRow(blocks[b+k].Last) >= 0 })
+		if b = l.seg.SeekBlock(q.hashes[j], b); b < blocks.Len() && w.compareRow(blocks.Last(b)) < 0 {
+			b += sort.Search(blocks.Len()-b, func(k int) bool { return w.compareRow(blocks.Last(b+k)) >= 0 })
 		}
-		for k := b; k < len(blocks) && w.compareRow(blocks[k].First) <= 0; k++ {
+		for k := b; k < blocks.Len() && w.compareRow(blocks.First(k)) <= 0; k++ {
 			if last := len(q.reads) - 1; last >= 0 && q.reads[last].level == number && q.reads[last].block == k {
 				q.reads[last].to = j + 1
 				continue
@@ -209,7 +209,7 @@ func (s *Store) fetchAll(p *part, levels []level) error {
 	s.stats.Blocks += int64(len(q.reads))
 	q.spans = q.spans[:0]
 	for _, n := range q.reads {
-		b := &levels[n.level].seg.Blocks()[n.block]
+		b := levels[n.level].seg.Blocks().At(n.block)
 		q.spans = append(q.spans, levels[n.level].span(b.Offset, b.Length()))
 	}
 	limit := min(lookupBytes, max(1<<20, 4*s.preloadBytes()))
@@ -272,10 +272,10 @@ func (s *Store) readEach(p *part, l *level) error {
 	blocks := l.seg.Blocks()
 	for needs := q.reads; len(needs) > 0; {
 		// Extend the read over as many following blocks as the limits allow.
-		first := &blocks[needs[0].block]
+		first := blocks.At(needs[0].block)
 		n, end := 1, first.Offset+first.Length()
 		for ; n < len(needs); n++ {
-			b := &blocks[needs[n].block]
+			b := blocks.At(needs[n].block)
 			if b.Offset-end > readGap || b.Offset+b.Length()-first.Offset > readBytes {
 				break
 			}
@@ -294,7 +294,7 @@ func (s *Store) readEach(p *part, l *level) error {
 			return fmt.Errorf("read %s at offset %d: %w", l.Object, l.Offset+first.Offset, err)
 		}
 		for _, need := range needs[:n] {
-			b := &blocks[need.block]
+			b := blocks.At(need.block)
 			if err := s.loadFound(p, l, need, q.buf[b.Offset-first.Offset:][:b.Length()]); err != nil {
 				return err
 			}

@@ -332,12 +332,12 @@ func (b *blockPlan) find(key *LookupKey, ends Period) {
 			continue
 		}
 		blocks := l.blocksOf(key)
-		if len(blocks) == 0 || key.compareRow(blocks[0].First) > 0 {
+		if blocks.Len() == 0 || key.compareRow(blocks.First(0)) > 0 {
 			continue
 		}
-		total += len(blocks)
-		if b.wholeKeys || len(blocks) <= smallInLevel {
-			from, last := blocks[0].Offset, blocks[len(blocks)-1]
+		total += blocks.Len()
+		if b.wholeKeys || blocks.Len() <= smallInLevel {
+			from, last := blocks.At(0).Offset, blocks.At(blocks.Len()-1)
 			b.found = append(b.found, levelSpan{i, l.span(from, last.Offset+last.Length()-from)})
 		}
 	}

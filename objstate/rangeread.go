@@ -83,16 +83,16 @@ func (levels levelList) window(w *LookupKey, t target, reach int) (window span, 
 		stored = true
 		// A key that straddles a few blocks is read as a whole, or a second read would soon follow.
 		blocks := l.blocksOf(w)
-		if len(blocks) <= reach+1 {
+		if blocks.Len() <= reach+1 {
 			continue
 		}
 		from, to := chooseBlocks(blocks, prefix, t, reach)
 		var covered span
 		if from > 0 {
-			covered.lo = string(blocks[from-1].Last[prefix:]) + "\x00"
+			covered.lo = string(blocks.Last(from - 1)[prefix:]) + "\x00"
 		}
-		if to < len(blocks) {
-			covered.hi = string(blocks[to].First[prefix:])
+		if to < blocks.Len() {
+			covered.hi = string(blocks.First(to)[prefix:])
 		}
 		window = window.intersect(covered)
 	}
@@ -110,7 +110,7 @@ func (levels levelList) nearPeriods(w *LookupKey, t target, reach int) span {
 	shares, total, hash := make([]share, 0, 16), 0, rowkey.Hash32(w.Hash)
 	for i := range levels {
 		if l := &levels[i]; l.Bounds.Contains(hash) && l.seg.filter.Has(hash) {
-			n := min(len(l.blocksOf(w)), reach+1)
+			n := min(l.blocksOf(w).Len(), reach+1)
 			shares, total = append(shares, share{l.Period, n}), total+n
 		}
 	}
@@ -159,26 +159,27 @@ const nearBlocks = 12
 
 // blocksOf returns the blocks that may hold rows of w's key. The key is a prefix of each of their first
 // and last keys, except for the first key of the first block and the last key of the last.
-func (l *level) blocksOf(w *LookupKey) []segment.BlockInfo {
+func (l *level) blocksOf(w *LookupKey) segment.Index {
 	blocks := l.seg.Blocks()
-	blocks = blocks[l.seg.SeekBlock(rowkey.Hash32(w.Hash), 0):]
-	if len(blocks) < 2 || w.compareRow(blocks[1].First) > 0 { // the usual case needs no search
-		return blocks[:min(1, len(blocks))]
+	blocks = blocks.Slice(l.seg.SeekBlock(rowkey.Hash32(w.Hash), 0), blocks.Len())
+	if blocks.Len() < 2 || w.compareRow(blocks.First(1)) > 0 { // the usual case needs no search
+		return blocks.Slice(0, min(1, blocks.Len()))
 	}
-	blocks = blocks[sort.Search(len(blocks), func(i int) bool { return w.compareRow(blocks[i].Last) >= 0 }):]
-	return blocks[:sort.Search(len(blocks), func(i int) bool { return w.compareRow(blocks[i].First) > 0 })]
+	from := sort.Search(blocks.Len(), func(i int) bool { return w.compareRow(blocks.Last(i)) >= 0 })
+	n := sort.Search(blocks.Len()-from, func(i int) bool { return w.compareRow(blocks.First(from+i)) > 0 })
+	return blocks.Slice(from, from+n)
 }
 
 // chooseBlocks returns the blocks of a key, at most reach and at least one, with which a read from t
 // starts. Suffixes begin at offset prefix of the blocks' keys.
-func chooseBlocks(blocks []segment.BlockInfo, prefix int, t target, reach int) (from, to int) {
+func chooseBlocks(blocks segment.Index, prefix int, t target, reach int) (from, to int) {
 	if !t.backward {
-		from = sort.Search(len(blocks)-1, func(i int) bool { return string(blocks[i].Last[prefix:]) >= t.suffix })
-		return from, min(len(blocks), from+reach)
+		from = sort.Search(blocks.Len()-1, func(i int) bool { return string(blocks.Last(i)[prefix:]) >= t.suffix })
+		return from, min(blocks.Len(), from+reach)
 	}
-	to = len(blocks)
+	to = blocks.Len()
 	if t.suffix != "" {
-		to = 1 + sort.Search(len(blocks)-1, func(i int) bool { return string(blocks[i+1].First[prefix:]) >= t.suffix })
+		to = 1 + sort.Search(blocks.Len()-1, func(i int) bool { return string(blocks.First(i + 1)[prefix:]) >= t.suffix })
 	}
 	return max(0, to-reach), to
 }

@@ -38,7 +38,7 @@ func (c *Cursor) SetReserve(reserve func(bytes int64) error) { c.dec.reserve = r
 
 // Requests iterates over the byte ranges that a Cursor reads.
 type Requests struct {
-	blocks   []BlockInfo
+	blocks   Index
 	from, to int // blocks that are left
 	bytes    int64
 }
@@ -53,16 +53,16 @@ func (r *Reader) Requests(lo, hi uint64, runBytes int64) Requests {
 func (q *Requests) Done() bool { return q.from == q.to }
 
 // First returns a lower bound of the keys in the next request, which must exist.
-func (q *Requests) First() []byte { return q.blocks[q.from].First }
+func (q *Requests) First() []byte { return q.blocks.First(q.from) }
 
 // Next removes the next request, which must exist, and returns its range within the segment.
 func (q *Requests) Next() (off, n int64) {
-	off = q.blocks[q.from].Offset
+	off = q.blocks.At(q.from).Offset
 	q.from++
-	for q.from < q.to && q.blocks[q.from].end()-off <= q.bytes {
+	for q.from < q.to && q.blocks.At(q.from).end()-off <= q.bytes {
 		q.from++
 	}
-	return off, q.blocks[q.from-1].end() - off
+	return off, q.blocks.At(q.from-1).end() - off
 }
 
 // scanReadAhead is the request size of Scan.
@@ -99,7 +99,7 @@ func (c *Cursor) fill() (bool, error) {
 
 // block decodes the next block, and fetches more blocks if necessary.
 func (c *Cursor) block() error {
-	b := c.r.blocks[c.from]
+	b := c.r.blocks.At(c.from)
 	if b.end() > c.first+int64(len(c.run)) {
 		run, err := c.r.get(c.requests.Next())
 		if err != nil {

@@ -48,7 +48,7 @@ func (d *Decoder) Decode(r *Reader, i int, b []byte) (rows *Rows, err error) {
 
 // open verifies the bytes of block i and returns a decoder for its buffers.
 func (d *Decoder) open(r *Reader, i int, b []byte) (x blockDecoder, err error) {
-	bi := &r.blocks[i]
+	bi := r.blocks.At(i)
 	if int64(len(b)) != bi.Length() {
 		return x, corrupt("block %d has %d bytes, but the index has %d", i, len(b), bi.Length())
 	}

@@ -37,7 +37,7 @@ func FuzzBlock(f *testing.F) {
 			if err != nil {
 				f.Fatal(err)
 			}
-			bi := r.blocks[0]
+			bi := r.blocks.At(0)
 			f.Add(b[bi.Offset:bi.end()], bi.meta, uint16(bi.Rows))
 		}
 	}
@@ -45,12 +45,13 @@ func FuzzBlock(f *testing.F) {
 		if uint64(meta) > uint64(len(b)) || meta < 16 || n == 0 {
 			return // parseIndex refuses such a block
 		}
-		r := &Reader{schema: allTypes, blocks: []BlockInfo{{
+		block := BlockInfo{
 			meta: meta,
 			body: uint32(len(b)) - meta,
 			Rows: int(n),
 			crc:  crc32.Checksum(b, castagnoli),
-		}}}
+		}
+		r := &Reader{schema: allTypes, blocks: Index{block.append(nil), []uint32{0}}}
 		rows, err := new(Decoder).Decode(r, 0, b)
 		wantCorrupt(t, err)
 		if err != nil {
@@ -117,7 +118,7 @@ func FuzzIndex(f *testing.F) {
 		if err != nil {
 			return
 		}
-		for _, bi := range r.Blocks() {
+		for _, bi := range r.Blocks().All() {
 			if bi.Offset < 0 || bi.Length() < 0 || bi.end() > size ||
 				len(bi.First) < 4 || len(bi.Last) < 4 || bi.Rows <= 0 {
 				t.Fatalf("block %+v was accepted in a segment of %d bytes", bi, size)

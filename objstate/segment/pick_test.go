@@ -26,7 +26,7 @@ func TestPick(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			for i, bi := range r.Blocks() {
+			for i, bi := range r.Blocks().All() {
 				block := b[bi.Offset:bi.end()]
 				keys, err := d.Seek(r, i, block)
 				if err != nil {
@@ -109,8 +109,8 @@ func BenchmarkPick(b *testing.B) {
 		each := func(b *testing.B, f func(d *Decoder, i int, block []byte) (*Rows, error)) {
 			var d Decoder
 			for k := range b.N {
-				i := k % len(blocks)
-				if rows, err := f(&d, i, seg[blocks[i].Offset:blocks[i].end()]); err != nil || rows.Len() == 0 {
+				i := k % blocks.Len()
+				if rows, err := f(&d, i, seg[blocks.At(i).Offset:blocks.At(i).end()]); err != nil || rows.Len() == 0 {
 					b.Fatal(rows, err)
 				}
 			}
@@ -122,7 +122,7 @@ func BenchmarkPick(b *testing.B) {
 				if err != nil {
 					return nil, err
 				}
-				one[0] = keys.Search(hash32(blocks[i].Last), 0)
+				one[0] = keys.Search(hash32(blocks.At(i).Last), 0)
 				return d.Pick(one[:])
 			})
 		})

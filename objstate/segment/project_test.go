@@ -179,7 +179,7 @@ func TestDecoderAcrossSchemas(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		got, err := d.Decode(r, 0, seg[r.blocks[0].Offset:r.blocks[0].end()])
+		got, err := d.Decode(r, 0, seg[r.blocks.At(0).Offset:r.blocks.At(0).end()])
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"hash/crc32"
+	"math"
 	"slices"
 	"sort"
 	"strconv"
@@ -14,37 +15,15 @@ import (
 	"github.com/sabot-stream/sabot/internal/base"
 )
 
-// BlockInfo is a block's entry in the index.
-type BlockInfo struct {
-	Offset      int64 // from the start of the segment
-	Rows        int
-	First, Last []byte // inclusive bounds of the keys; see the package documentation
-	meta, body  uint32 // lengths in bytes
-	crc         uint32
-}
-
-func (b BlockInfo) append(dst []byte) []byte {
-	dst = binary.LittleEndian.AppendUint64(dst, uint64(b.Offset))
-	for _, v := range []uint32{b.meta, b.body, uint32(b.Rows), b.crc} {
-		dst = binary.LittleEndian.AppendUint32(dst, v)
-	}
-	for _, k := range [][]byte{b.First, b.Last} {
-		dst = binary.LittleEndian.AppendUint32(dst, uint32(len(k)))
-		dst = append(dst, k...)
-	}
-	return dst
-}
-
 // Reader reads a segment. It is safe for concurrent use.
 type Reader struct {
 	get          func(off, n int64) ([]byte, error)
 	schema       Schema
 	rows         int
 	keyWidth     int
-	blocks       []BlockInfo
+	blocks       Index
 	lasts        []uint32 // hash32 of each block's last key, stored densely for SeekBlock
 	indexCRC     uint32
-	indexBytes   int64
 	filter       region
 	cachedFilter Filter // set if the tail read by Open included the filter
 }
@@ -122,8 +101,7 @@ func Open(get func(off, n int64) ([]byte, error), size, tail int64) (r *Reader, 
 			return nil, err
 		}
 	}
-	// The index is required. It is cloned because the blocks' keys alias it, and would keep the
-	// whole tail in memory.
+	// The index is required. It is cloned, or it would keep the whole tail in memory.
 	var raw []byte
 	if index.off >= from {
 		raw = b[index.off-from : index.off-from+index.n]
@@ -226,7 +204,9 @@ func (r *Reader) Filter() (Filter, error) {
 }
 
 // IndexBytes estimates the memory used by the Reader, excluding its filter.
-func (r *Reader) IndexBytes() int64 { return r.indexBytes }
+func (r *Reader) IndexBytes() int64 {
+	return int64(cap(r.blocks.stored) + 4*cap(r.blocks.starts) + 4*cap(r.lasts))
+}
 
 // WithSource returns a Reader that shares the index and the filter of r, but reads with another
 // function; see Open.
@@ -239,38 +219,37 @@ func (r *Reader) WithSource(get func(off, n int64) ([]byte, error)) *Reader {
 // KeyWidth returns the length of every key, or 0 if lengths differ.
 func (r *Reader) KeyWidth() int { return r.keyWidth }
 
+// parseIndex validates each entry, so that later reads can trust it. See the package documentation for the
+// format. The Reader keeps b.
 func (r *Reader) parseIndex(b []byte, size int64) error {
+	if int64(len(b)) > math.MaxUint32 {
+		return corrupt("the index has %d bytes", len(b))
+	}
+	var starts []uint32
+	for at := 0; at < len(b); {
+		starts = append(starts, uint32(at))
+		at += entryHeader
+		for range 2 { // the bounds
+			if len(b)-at < 4 {
+				return corrupt("truncated index")
+			}
+			n := int(binary.LittleEndian.Uint32(b[at:]))
+			if n < 4 || n > len(b)-at-4 {
+				return corrupt("truncated index")
+			}
+			at += 4 + n
+		}
+	}
+	r.blocks = Index{b, slices.Clone(starts)} // without spare capacity
+	r.lasts = make([]uint32, len(starts))
 	total := 0
-	// See the package documentation for the entry format. Validate each entry here, so that later
-	// reads can trust it.
-	for len(b) > 0 {
-		if len(b) < 24 {
-			return corrupt("truncated index")
+	for i, block := range r.blocks.All() {
+		isInside := block.Offset >= 0 && block.Offset <= size && block.Length() <= size-block.Offset
+		if !isInside || block.meta < 16 || block.Rows == 0 {
+			return corrupt("index entry %d is out of bounds", i)
 		}
-		i := BlockInfo{
-			Offset: int64(binary.LittleEndian.Uint64(b)),
-			meta:   binary.LittleEndian.Uint32(b[8:]),
-			body:   binary.LittleEndian.Uint32(b[12:]),
-			Rows:   int(binary.LittleEndian.Uint32(b[16:])),
-			crc:    binary.LittleEndian.Uint32(b[20:]),
-		}
-		b = b[24:]
-		for _, k := range []*[]byte{&i.First, &i.Last} {
-			if len(b) < 4 {
-				return corrupt("truncated index")
-			}
-			n := int(binary.LittleEndian.Uint32(b))
-			if n < 4 || n > len(b)-4 {
-				return corrupt("truncated index")
-			}
-			*k, b = b[4:4+n], b[4+n:]
-		}
-		if i.Offset < 0 || i.Offset > size || i.Length() > size-i.Offset || i.meta < 16 || i.Rows == 0 {
-			return corrupt("index entry %d is out of bounds", len(r.blocks))
-		}
-		total += i.Rows
-		r.indexBytes += 100 + int64(len(i.First)+len(i.Last))
-		r.blocks, r.lasts = append(r.blocks, i), append(r.lasts, hash32(i.Last))
+		total += block.Rows
+		r.lasts[i] = hash32(block.Last)
 	}
 	if total != r.rows {
 		return corrupt("index has %d rows, but footer has %d", total, r.rows)
@@ -284,8 +263,8 @@ func (r *Reader) Schema() Schema { return r.schema }
 // Rows returns the number of rows.
 func (r *Reader) Rows() int { return r.rows }
 
-// Blocks returns the block index in key order. The caller must not modify it.
-func (r *Reader) Blocks() []BlockInfo { return r.blocks }
+// Blocks returns the block index.
+func (r *Reader) Blocks() Index { return r.blocks }
 
 // SeekBlock returns the first block, at or after b, whose last key has a hash32 of at least hash.
 // It uses galloping search, which is fast if that block is close.
@@ -302,13 +281,7 @@ func (r *Reader) SeekBlock(hash uint32, b int) int {
 
 // within returns the range of blocks that may contain hashes of [lo,hi).
 func (r *Reader) within(lo, hi uint64) (from, to int) {
-	from = sort.Search(len(r.blocks), func(i int) bool { return uint64(hash32(r.blocks[i].Last)) >= lo })
-	rest := r.blocks[from:]
-	to = from + sort.Search(len(rest), func(i int) bool { return uint64(hash32(rest[i].First)) >= hi })
-	return from, to
+	from = sort.Search(len(r.lasts), func(i int) bool { return uint64(r.lasts[i]) >= lo })
+	isBeyond := func(i int) bool { return uint64(hash32(r.blocks.First(from+i))) >= hi }
+	return from, from + sort.Search(len(r.lasts)-from, isBeyond)
 }
-
-func (b BlockInfo) end() int64 { return b.Offset + b.Length() }
-
-// Length returns the size of the block in bytes.
-func (b BlockInfo) Length() int64 { return int64(b.meta) + int64(b.body) }

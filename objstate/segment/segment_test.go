@@ -269,7 +269,7 @@ func TestDamageIsFound(t *testing.T) {
 		t.Fatal(err)
 	}
 	// The checksum of a block must detect a flipped bit in it.
-	for _, bi := range r.Blocks() {
+	for _, bi := range r.Blocks().All() {
 		for at := bi.Offset; at < bi.end(); at += 3 {
 			b[at] ^= 1 << (at % 8)
 			if err := readAll(b); base.KindOf(err) != base.Corrupt {

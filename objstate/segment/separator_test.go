@@ -33,7 +33,7 @@ func TestBoundsOfLongKeys(t *testing.T) {
 		t.Fatal(err)
 	}
 	var previous []byte
-	for i, b := range seg.Blocks() {
+	for i, b := range seg.Blocks().All() {
 		first, last := keys[0], keys[b.Rows-1]
 		switch {
 		case !slices.IsSortedFunc([][]byte{b.First, first, last, b.Last}, bytes.Compare):
