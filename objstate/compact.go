@@ -81,7 +81,7 @@ func CompactTo(fetch Fetch, c Compaction, write func(seg []byte, o Output) error
 
 // Compact runs merge i, whose segments must be c.Inputs, as a streaming k-way merge. It passes each finished
 // output to write, which takes ownership of the bytes. Apart from the blocks read ahead, it holds one output and
-// up to the read size for each input.
+// one request for each input that overlaps the current key.
 func (m *Merges) Compact(i int, c Compaction, write func(seg []byte, o Output) error) error {
 	merge, err := m.begin(i)
 	if err != nil {

@@ -53,8 +53,8 @@ type wave struct {
 const readsPerWave = 8
 
 // NewMerges begins to read the inputs of merges, each of which lists its segments from oldest to newest.
-// A segment of up to readSize bytes is read at once, and a larger one in requests of half that size. The
-// reads end with ctx, and are charged to its readahead.Budget. The caller must close the result.
+// A segment of up to readSize bytes is read at once, and a larger one in requests of at least half that
+// size. The reads end with ctx, and are charged to its readahead.Budget. The caller must close the result.
 func NewMerges(ctx context.Context, download Download, inputs [][]Ref, readSize int64) *Merges {
 	m := &Merges{ahead: readahead.New(ctx), download: download, fetch: download.In(ctx).withInline(), readSize: readSize}
 	var last *wave
@@ -134,6 +134,7 @@ func (m *Merges) openWave() {
 func (m *Merges) openMerge(merge *plannedMerge, heads [][]byte, opened map[Ref]*segment.Reader) (err error) {
 	merge.segments = make([]*segment.Reader, len(merge.inputs))
 	merge.large = make([]*aheadInput, len(merge.inputs))
+	requestSize := m.requestSize(merge.inputs)
 	for i, r := range merge.inputs {
 		whole := r
 		whole.Bounds = rowkey.Range{}
@@ -152,20 +153,35 @@ func (m *Merges) openMerge(merge *plannedMerge, heads [][]byte, opened map[Ref]*
 			opened[whole] = merge.segments[i]
 		} else {
 			l := level{r, &openSegment{Reader: merge.segments[i]}}
-			merge.large[i] = newAheadInput(l, m.ahead, m.download, m.readSize/2)
+			merge.large[i] = newAheadInput(l, m.ahead, m.download, requestSize)
 		}
 	}
 	planInKeyOrder(merge.large)
 	return nil
 }
 
+// readsPerMerge is the size of the requests that the cursors of a merge share, as a multiple of the read size.
+const readsPerMerge = 16
+
+// requestSize returns the size in bytes of the requests for the large inputs of a merge. A cursor holds one request,
+// and only inputs with overlapping bounds are read at the same time. Small requests are costly even with a disk
+// cache, which reads the pages at both ends as a whole.
+func (m *Merges) requestSize(inputs []Ref) int64 {
+	depth := int64(1)
+	for _, r := range inputs {
+		overlapping := int64(0)
+		for _, other := range inputs {
+			if other.Bounds.Contains(uint32(r.Bounds.Lo)) {
+				overlapping++
+			}
+		}
+		depth = max(depth, overlapping)
+	}
+	return max(m.readSize/2, min(readsPerMerge*m.readSize/depth, CompactReadSize/2))
+}
+
 // planInKeyOrder plans all requests of a merge, in about the order in which it needs them.
 func planInKeyOrder(inputs []*aheadInput) {
-	for _, in := range inputs {
-		if in != nil {
-			in.planNext() // the merge begins by reading from every input
-		}
-	}
 	for {
 		var next *aheadInput
 		for _, in := range inputs {
@@ -213,6 +229,7 @@ func (p *plannedMerge) cursors(want segment.Schema) []*segment.Cursor {
 		} else {
 			cursors[i] = p.segments[i].Cursor(want, r.Bounds.Lo, r.Bounds.Hi, r.Length)
 		}
+		cursors[i].SetLazy()
 	}
 	return cursors
 }

@@ -95,3 +95,39 @@ func TestALostObjectFailsOnlyItsMerge(t *testing.T) {
 		}
 	})
 }
+
+// A merge of sorted runs with many segments reads each segment only when it gets there, so it can afford large
+// requests.
+func TestAMergeReadsOnlyTheSegmentsThatItHasReached(t *testing.T) {
+	const runs, segments, keysEach, readSize = 2, 32, 1 << 15, 2 << 10
+	m := &merging{r: rand.New(rand.NewPCG(1, 2)), objects: map[string][]byte{}, want: map[string]string{}}
+	for range runs {
+		for i := range uint32(segments) {
+			bounds := rowkey.Range{Lo: uint64(i) << 27, Hi: uint64(i+1) << 27}
+			m.add(t, twoColumns, m.keys(200, i*keysEach, (i+1)*keysEach), 0, bounds, 1<<10)
+		}
+	}
+	requests := map[string]int{} // for blocks, by object
+	download := func(_ context.Context, spans []Span) ([][]byte, error) {
+		if len(spans) == 1 { // the heads are requested together
+			requests[spans[0].Object]++
+		}
+		return m.fetch(spans)
+	}
+	merges := NewMerges(readahead.WithBudget(t.Context(), readahead.NewBudget(0)), download, [][]Ref{m.in}, readSize)
+	defer merges.Close()
+	err := merges.Compact(0, Compaction{Inputs: m.in, Target: 1 << 10}, func(_ []byte, o Output) error {
+		if most := runs * int(o.Bounds.Hi>>27+2); len(requests) > most {
+			t.Fatalf("at hash %x, the merge has read %d segments, want at most %d", o.Bounds.Hi, len(requests), most)
+		}
+		return nil
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, r := range m.in {
+		if requests[r.Object] != 1 {
+			t.Fatalf("a segment of %d bytes took %d requests, want 1", r.Length, requests[r.Object])
+		}
+	}
+}

@@ -18,7 +18,8 @@ type Cursor struct {
 	folded   bool      // the rows of the current block differ from stored
 	decoded  *Rows     // the rows with the segment's own columns; shares its memory with rows
 	rows     *Rows
-	i        int // the first unread row
+	i        int  // the first unread row
+	isLazy   bool // see SetLazy
 }
 
 // Cursor returns a cursor over [lo,hi) that reads about runBytes per request. Rows are converted to
@@ -35,6 +36,10 @@ const LargeBlock = 1 << 20
 // SetReserve makes the cursor call reserve before it decodes a large block, with the bytes that it
 // is about to allocate, but at least 1. An error of reserve ends the read.
 func (c *Cursor) SetReserve(reserve func(bytes int64) error) { c.dec.reserve = reserve }
+
+// SetLazy makes a merge read the cursor's first block only when it reaches the keys of that block. A sorted run
+// of many segments then takes the memory of one. The source should read ahead, or each segment costs a round trip.
+func (c *Cursor) SetLazy() { c.isLazy = true }
 
 // Requests iterates over the byte ranges that a Cursor reads.
 type Requests struct {
@@ -83,10 +88,11 @@ func (r *Reader) Scan(lo, hi uint64, fn func(*Rows) error) error {
 	return nil
 }
 
-// fill decodes blocks until one has unread rows. It returns false if there are none.
+// fill decodes blocks until one has unread rows. If there are none, it frees the buffers and returns false.
 func (c *Cursor) fill() (bool, error) {
 	for c.rows == nil || c.i == c.rows.Len() {
 		if c.from == c.to {
+			c.run, c.stored, c.dec, c.decoded, c.rows = nil, nil, nil, nil, nil
 			return false, nil
 		}
 		if err := c.block(); err != nil {

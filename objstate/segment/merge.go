@@ -1,6 +1,7 @@
 package segment
 
 import (
+	"bytes"
 	"slices"
 	"sort"
 )
@@ -91,6 +92,8 @@ type cursorMerge struct {
 	Merger
 	cursors []*Cursor
 	inputs  []*Cursor // parallel to Merger.blocks
+	begun   []*Cursor // in no particular order
+	waiting []*Cursor // the lazy cursors that have read nothing, ordered by their first keys
 }
 
 // cursorAt returns the cursor whose current block has the row at a position.
@@ -98,6 +101,14 @@ func (m *cursorMerge) cursorAt(p Position) *Cursor { return m.inputs[p.block] }
 
 // run calls take with the result of each window, which is never empty.
 func (m *cursorMerge) run(take func(window []Position) error) error {
+	for _, c := range m.cursors {
+		if c.isLazy && !c.requests.Done() {
+			m.waiting = append(m.waiting, c)
+		} else {
+			m.begun = append(m.begun, c)
+		}
+	}
+	slices.SortFunc(m.waiting, func(a, b *Cursor) int { return bytes.Compare(a.requests.First(), b.requests.First()) })
 	for {
 		last, err := m.lastKey()
 		if err != nil || last == nil {
@@ -124,7 +135,8 @@ func (m *cursorMerge) run(take func(window []Position) error) error {
 
 // lastKey returns the last key of the next window, or nil if all inputs are exhausted.
 func (m *cursorMerge) lastKey() (last []byte, err error) {
-	for _, c := range m.cursors {
+	for i := 0; i < len(m.begun) || m.beginNext(last); i++ {
+		c := m.begun[i]
 		ok, err := c.fill()
 		if err != nil {
 			return nil, err
@@ -137,6 +149,16 @@ func (m *cursorMerge) lastKey() (last []byte, err error) {
 		}
 	}
 	return last, nil
+}
+
+// beginNext adds the first waiting cursor to m.begun, and returns true, if it may have keys up to last. A nil last
+// stands for no limit.
+func (m *cursorMerge) beginNext(last []byte) bool {
+	if len(m.waiting) == 0 || (last != nil && less(last, m.waiting[0].requests.First())) {
+		return false
+	}
+	m.begun, m.waiting = append(m.begun, m.waiting[0]), m.waiting[1:]
+	return true
 }
 
 // addUpTo reads a cursor up to the key last, and adds these rows as the next older input.
