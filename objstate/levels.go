@@ -201,27 +201,37 @@ func (r Ref) source(fetch Fetch) func(off, n int64) ([]byte, error) {
 }
 
 // loadFilters loads bloom filters, smallest first, until the memory budget is spent. The large
-// bottommost segment holds most keys anyway, so its filter would save the fewest reads.
+// bottommost segment holds most keys anyway, so its filter would save the fewest reads. Before any
+// segment goes without a filter, the double filters of wide rows are halved.
 func (s *Store) loadFilters(p *part) error {
 	var segs []*openSegment
+	seen := map[*openSegment]bool{}
+	total := int64(0)
 	for _, l := range p.levels {
-		if !slices.Contains(segs, l.seg) {
+		if !seen[l.seg] {
+			seen[l.seg] = true
 			segs = append(segs, l.seg)
+			total += l.seg.FilterBytes()
 		}
 	}
-	slices.SortFunc(segs, func(a, b *openSegment) int { return cmp.Compare(a.FilterBytes(), b.FilterBytes()) })
+	slices.SortStableFunc(segs, func(a, b *openSegment) int {
+		return cmp.Compare(a.SmallFilterBytes(), b.SmallFilterBytes())
+	})
 	left := s.o.filterBytes()
+	isShort := total > left
 	for _, o := range segs {
-		if left -= o.FilterBytes(); left < 0 {
-			o.filter = nil
+		if left -= o.SmallFilterBytes(); left < 0 {
+			o.Reader, o.filter = o.WithoutFilter(), nil
 			continue
 		}
-		if o.filter != nil {
-			continue
+		if o.filter == nil {
+			var err error
+			if o.filter, err = o.Filter(); err != nil {
+				return err
+			}
 		}
-		var err error
-		if o.filter, err = o.Filter(); err != nil {
-			return err
+		if isShort {
+			o.Reader, o.filter = o.WithoutFilter(), o.SmallFilter(o.filter)
 		}
 	}
 	return nil

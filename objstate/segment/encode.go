@@ -182,6 +182,9 @@ func (w *Writer) Finish() ([]byte, Info, error) {
 	// The filter and the index come last, next to the footer, so that one request reads them all.
 	if !w.o.NoFilter {
 		f := newFilter(len(w.hashes))
+		if hasWideRows(int64(body-w.base), w.rows) {
+			f = make(Filter, 2*len(f))
+		}
 		f.addAll(w.hashes)
 		at := len(dst)
 		dst = append(dst, f...)

@@ -14,12 +14,30 @@ type Filter []byte
 const (
 	filterBlock = 32 // in bytes
 	filterBits  = 10 // per hash
+	// wideRowBytes is the stored size of a row from which a segment gets a double filter, with a false positive
+	// rate of about 0.05%. A false positive costs a whole block, for each new key and in each level, whereas the
+	// additional bits cost such a row a quarter of a percent.
+	wideRowBytes = 512
 )
+
+// hasWideRows reports whether a segment has a double filter, given the offset of that filter.
+func hasWideRows(filterOffset int64, rows int) bool { return filterOffset/wideRowBytes >= int64(rows) }
 
 // newFilter returns an empty filter for n hashes.
 func newFilter(n int) Filter {
 	blocks := (n*filterBits + 8*filterBlock - 1) / (8 * filterBlock)
 	return make(Filter, filterBlock*max(1, blocks))
+}
+
+// halved returns a filter of half the size, as if the same hashes had been added to it. That works because locate
+// scales a hash to the number of blocks, which must be even.
+func (f Filter) halved() Filter {
+	half := make(Filter, len(f)/2)
+	for i := range half {
+		at := i + i/filterBlock*filterBlock
+		half[i] = f[at] | f[at+filterBlock]
+	}
+	return half
 }
 
 // locate maps a hash32 to the offset of a block, and to a pattern: two bits in each of the block's four words.

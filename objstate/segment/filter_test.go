@@ -1,6 +1,7 @@
 package segment
 
 import (
+	"encoding/binary"
 	"math/rand/v2"
 	"slices"
 	"testing"
@@ -89,5 +90,44 @@ func BenchmarkFilter(b *testing.B) {
 	})
 	if found < 0 {
 		b.Fatal(found)
+	}
+}
+
+// Wide rows get a double filter, whose half is the filter that narrow rows get.
+func TestFilterOfWideRows(t *testing.T) {
+	const n, asked = 2000, 200_000
+	open := func(keyBytes int) (*Reader, Filter) {
+		rows := New(nil)
+		for i := range uint32(n) {
+			rows.KeyBytes = append(binary.BigEndian.AppendUint32(rows.KeyBytes, i), make([]byte, keyBytes)...)
+			rows.KeyOffsets, rows.Ops = append(rows.KeyOffsets, uint32(len(rows.KeyBytes))), append(rows.Ops, Put)
+		}
+		encoded, _, err := Encode(nil, nil, rows, Order{}, Options{})
+		if err != nil {
+			t.Fatal(err)
+		}
+		r, err := OpenBytes(encoded)
+		if err != nil {
+			t.Fatal(err)
+		}
+		f, err := r.Filter()
+		if err != nil {
+			t.Fatal(err)
+		}
+		return r, f
+	}
+	narrow, single := open(wideRowBytes / 2)
+	wide, double := open(wideRowBytes)
+	if !slices.Equal(wide.SmallFilter(double), single) || !slices.Equal(narrow.SmallFilter(single), single) {
+		t.Error("a small filter differs from the filter of narrow rows")
+	}
+	passed := 0
+	for hash := range uint32(asked) {
+		if double.Has(n + hash) {
+			passed++
+		}
+	}
+	if passed > asked/1000 {
+		t.Errorf("%d of %d other hashes pass the double filter", passed, asked)
 	}
 }

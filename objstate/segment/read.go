@@ -203,6 +203,29 @@ func (r *Reader) Filter() (Filter, error) {
 	return r.parseFilter(b)
 }
 
+// SmallFilterBytes returns the size of the result of SmallFilter.
+func (r *Reader) SmallFilterBytes() int64 {
+	if hasWideRows(r.filter.off, r.rows) && r.filter.n%(2*filterBlock) == 0 {
+		return r.filter.n / 2
+	}
+	return r.filter.n
+}
+
+// SmallFilter takes the segment's filter f, and returns one with ten bits per hash.
+func (r *Reader) SmallFilter(f Filter) Filter {
+	if int64(len(f)) > r.SmallFilterBytes() {
+		return f.halved()
+	}
+	return f
+}
+
+// WithoutFilter returns a Reader that shares the index of r, but does not keep its filter in memory.
+func (r *Reader) WithoutFilter() *Reader {
+	other := *r
+	other.cachedFilter = nil
+	return &other
+}
+
 // IndexBytes estimates the memory used by the Reader, excluding its filter.
 func (r *Reader) IndexBytes() int64 {
 	return int64(cap(r.blocks.stored) + 4*cap(r.blocks.starts) + 4*cap(r.lasts))
