@@ -38,6 +38,8 @@ const (
 	pieceRows = 1 << 13
 	// gatheredBytes is the limit of a gatherer if the memory for state is not lower.
 	gatheredBytes = 128 << 20
+	// minGatheredBytes may take up to half of that memory, because smaller steps would make too many passes.
+	minGatheredBytes = 16 << 20
 )
 
 // newGatherer returns the gatherer of a lane whose operators are wired, or nil.
@@ -56,7 +58,9 @@ func (b *builder) newGatherer(l *keyedLane) *gatherer {
 	g.hasRuns = slices.ContainsFunc(l.states, (*operatorState).HasRuns)
 	l.isPaged = l.states[0].prefetcher.cache != nil && slices.ContainsFunc(l.states, (*operatorState).HasLargeTables)
 	if g.memory != nil {
-		g.limit = min(g.limit, g.memory.Limit()/2)
+		// A step is copied when it ends, and the operators turn it into as many bytes of uncommitted state.
+		share := max(g.memory.Limit()/4, min(g.memory.Limit()/2, minGatheredBytes))
+		g.limit = min(g.limit, share)
 	}
 	return g
 }
