@@ -35,7 +35,8 @@ func readAheadMemory(limit int64) int64 {
 // may overshoot its target.
 const (
 	programBytes    = 56 << 20
-	reserveFraction = 0.15
+	reserveFraction = 0.15 // of the limit, including the binary
+	minReserve      = 0.07 // of what the binary leaves, if that is a large part of the limit
 )
 
 // minMemory is the lowest limit that we recommend. Below it, the buffers of a copy and of checkpoints can fill
@@ -70,7 +71,7 @@ func limitMemory(limit int64, dedicated bool) {
 		memlimit.Pace()
 	}
 	if m := float64(limit); m > 0 {
-		debug.SetMemoryLimit(int64(max(m/2, min((1-reserveFraction)*m, m-programBytes))))
+		debug.SetMemoryLimit(int64(max(m/2, min((1-reserveFraction)*m, (1-minReserve)*(m-programBytes)))))
 	}
 }
 

@@ -9,10 +9,11 @@ import (
 func TestEmbeddedJobSetsOnlyALimitThatCanBeMet(t *testing.T) {
 	defer debug.SetMemoryLimit(debug.SetMemoryLimit(-1))
 	for limit, want := range map[int64]int64{
-		0:         math.MaxInt64,
-		2:         math.MaxInt64,
-		4 << 20:   math.MaxInt64,
-		256 << 20: 200 << 20,
+		0:          math.MaxInt64,
+		2:          math.MaxInt64,
+		4 << 20:    math.MaxInt64,
+		256 << 20:  186 << 20,
+		1000 << 20: 850 << 20,
 	} {
 		debug.SetMemoryLimit(math.MaxInt64)
 		limitMemory(limit, false)

@@ -19,6 +19,7 @@ const MinEnforced = 64 << 20
 
 // The thresholds leave headroom for allocations between two measurements.
 const (
+	nearLimit   = 0.9  // of the limit, for releasing the binary before it raises the peak
 	overLimit   = 1.25 // of the limit, for resident memory
 	ofAvailable = 0.92 // of the available memory, for memory that the kernel cannot reclaim
 	afterGC     = 0.96 // of a threshold; above this, the garbage collector would thrash
@@ -35,7 +36,7 @@ const (
 	maxWatchPause = time.Second
 )
 
-// Guard measures the resident memory of the process. Above the limit it releases the unused pages
+// Guard measures the resident memory of the process. Near the limit it releases the unused pages
 // of the binary. Above a higher threshold it pauses its callers and collects garbage, and if that
 // does not help, it fails for good. A nil Guard never fails. A Guard is safe for concurrent use.
 type Guard struct {
@@ -105,7 +106,7 @@ func (g *Guard) Reserve(bytes int64) error {
 		return err
 	}
 	now := g.clock.Now().Sub(g.start)
-	if g.limit >= MinEnforced && g.resident > g.limit && now >= g.nextRelease {
+	if g.limit >= MinEnforced && float64(g.resident) > nearLimit*float64(g.limit) && now >= g.nextRelease {
 		g.release()
 		g.nextRelease = now + releaseEvery
 	}

@@ -89,7 +89,7 @@ func TestGuard(t *testing.T) {
 	}
 }
 
-func TestGuardReleasesTheBinaryAboveTheLimit(t *testing.T) {
+func TestGuardReleasesTheBinaryNearTheLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g, releases := NewGuard(100<<20, 0, clock.Real()), 0
 		g.release = func() { releases++ }
@@ -97,7 +97,7 @@ func TestGuardReleasesTheBinaryAboveTheLimit(t *testing.T) {
 			after    time.Duration
 			resident int64 // MiB
 			releases int
-		}{{0, 99, 0}, {time.Second, 101, 1}, {time.Second, 110, 1}, {releaseEvery, 99, 1}, {time.Second, 110, 2}} {
+		}{{0, 89, 0}, {time.Second, 91, 1}, {time.Second, 110, 1}, {releaseEvery, 89, 1}, {time.Second, 110, 2}} {
 			time.Sleep(step.after)
 			g.measure = func() (int64, int64) { return step.resident << 20, 20 << 20 }
 			if err := g.Check(); err != nil || releases != step.releases {
