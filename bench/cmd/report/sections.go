@@ -16,7 +16,7 @@ const (
 )
 
 // onRequest lists the sections that run only if they are named, because they take long or need a server.
-var onRequest = []string{"iceberg", "edits", "checkpoints", "choices"}
+var onRequest = []string{"iceberg", "edits", "checkpoints", "choices", "in-place"}
 
 // sections are sized so that a default run takes about an hour on two cores.
 var sections = []section{
@@ -28,6 +28,7 @@ var sections = []section{
 	{"dbsp", "bin/sabot-bench dbsp --json --duckdb .tools/duckdb --events 2M", "--events 10k"},
 	// PGHOST, PGPORT and PGUSER select the server.
 	{"choices", "bin/sabot-bench choices --json --postgres postgres:///postgres", "--orders 5000 --updates 100"},
+	{"in-place", "bin/sabot-bench in-place --json --postgres postgres:///postgres", "--orders 5000 --period 1s"},
 	{"cliffs", "bin/sabot-bench cliffs --json --duckdb .tools/duckdb", "--rows 10k"},
 	{"nested", "bin/sabot-bench nested --json --duckdb .tools/duckdb", "--events 10000"},
 	// For latency, --quick only reduces the number of rounds to three.

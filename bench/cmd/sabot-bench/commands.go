@@ -319,6 +319,12 @@ type choicesCmd struct {
 
 func (c choicesCmd) Run(ctx context.Context, w io.Writer) error { return c.Bench(ctx, w) }
 
+type inPlaceCmd struct {
+	freshreads.InPlace `embed:""`
+}
+
+func (c inPlaceCmd) Run(ctx context.Context, w io.Writer) error { return c.Bench(ctx, w) }
+
 type tpccCmd struct {
 	tpcc.Options `embed:""`
 }

@@ -21,6 +21,7 @@ import (
 
 type cli struct {
 	Choices    choicesCmd      `cmd:"" help:"Measure views over PostgreSQL, compared with a trigger, pg_ivm and REFRESH."`
+	InPlace    inPlaceCmd      `cmd:"" help:"Measure a view that is kept current in its own database: the server's CPU time, and latencies."`
 	Cliffs     cliffsCmd       `cmd:"" help:"Measure how the cost of ordinary views grows with their tables, and check them against DuckDB."`
 	Cluster    clusterCmd      `cmd:"" help:"Measure a cluster: throughput, scaling, latency, request cost, recovery and pauses."`
 	Compaction compactionCmd   `cmd:"" help:"Simulate an hour of snapshots and compactions, and report space, write and read amplification."`

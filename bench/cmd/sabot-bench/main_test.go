@@ -320,6 +320,18 @@ func TestBenchChoices(t *testing.T) {
 	}
 }
 
+// The benchmark fails unless the table equals its query in the end.
+func TestBenchInPlace(t *testing.T) {
+	tier.Full(t)
+	url := servertest.StartPostgres(t).URL("postgres")
+	got := bench(t, "in-place", "--postgres", url, "--orders=50000", "--period=1s", "--json")
+	for _, name := range []string{"commit to table, p99", "refresh, median"} {
+		if got[name].Value <= 0 {
+			t.Errorf("figure %q is missing from %+v", name, got)
+		}
+	}
+}
+
 // The benchmark fails unless sabot verify finds each view equal, and each fresh read has its write.
 func TestBenchAppSoak(t *testing.T) {
 	tier.Full(t)

@@ -1,6 +1,7 @@
 // Package freshreads measures the time from a commit in PostgreSQL to an answer that includes it,
 // and the cost of creating a client view. Application measures that time during edits and
-// migrations of a large job, and Choices compares Sabot with other ways to keep views current.
+// migrations of a large job, Choices compares Sabot with other ways to keep views current, and InPlace
+// measures a view that is kept current in its own database.
 //
 // Each client increments its own counter, and then reads a view of it with max_staleness = 0. An
 // answer that lacks the increment fails the benchmark. The bucket is in memory, behind a model of

@@ -29,6 +29,8 @@ type inPlace struct {
 	*mirrorRig
 	server  *servertest.Postgres
 	queries map[string]string // of the tables
+
+	sinkOptions string
 }
 
 func newInPlace(t *testing.T, server *servertest.Postgres, setup string) *inPlace {
@@ -53,8 +55,8 @@ func newInPlace(t *testing.T, server *servertest.Postgres, setup string) *inPlac
 	db.Exec("set role app", up, "reset role")
 	p.define(t, func() string {
 		return fmt.Sprintf(`create mirror shop from (%s, publication = '%s')
-			to (connector = 'postgres', url = '%s', table = 'public.{table}')
-			with (views = array['sabot_public.*'] %s);`, p.source(), migration.Publication, p.url, p.options)
+			to (connector = 'postgres', url = '%s', table = 'public.{table}' %s)
+			with (views = array['sabot_public.*']);`, p.source(), migration.Publication, p.url, p.sinkOptions)
 	})
 	return p
 }
@@ -316,6 +318,7 @@ func TestJobNeitherEmptiesNorBlocksATable(t *testing.T) {
 	t.Cleanup(p.from.DropSlots)
 	p.queries["v"] = query
 	migration := p.from.For(t)
+	p.sinkOptions = ", trust = array['app']" // for the trigger below
 	migration.Exec("begin; update customers set city = city") // A new slot waits for open transactions.
 	p.background(run.Run)
 	tier.Wait(t, "the job to report the copy", func() bool {
