@@ -290,6 +290,12 @@ func (c *compiler) view(r *relation) (*view, error) {
 	described.Origins = c.originsOf(q)
 	described.Collation = q.traits.Collation
 	described.JSONCollations = q.traits.JSONCollations
+	c.describeEvaluation(described, r, q)
+	return v, nil
+}
+
+// describeEvaluation records what a verification needs to run a query as the job does.
+func (c *compiler) describeEvaluation(described *plan.Relation, r *relation, q *result) {
 	described.Zone, described.IsDefaultZone = c.settingsOf(r).TimeZone, c.takesSettings(r) && !r.hasZone
 	described.Zones = q.traits.Zones
 	described.RenamedRows = q.traits.RenamedRows
@@ -297,7 +303,6 @@ func (c *compiler) view(r *relation) (*view, error) {
 	if q.traits.ImplicitClock {
 		described.Clock, described.ImplicitClock = plan.ImplicitClockStep, true
 	}
-	return v, nil
 }
 
 // checkComments reports the comments that do not fit a view.

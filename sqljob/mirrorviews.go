@@ -106,6 +106,7 @@ func (c *compiler) copyView(r *relation) error {
 	sink.At = catalog.At
 	sink.Sink.Statement = c.statementOf(q, q.schema.String())
 	c.describeQuery(plan.SinkRelation, q, sink.Name)
+	c.describeEvaluation(c.planRelation(plan.SinkRelation, q.name), r, q)
 	c.AddSink(sink, rows)
 	return nil
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync"
 	"time"
 
@@ -14,6 +15,7 @@ import (
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/base/clock"
+	"github.com/sabot-stream/sabot/internal/plan"
 )
 
 const (
@@ -73,7 +75,7 @@ func newDeleter(store *checkpoint.Store, c clock.Clock, log *slog.Logger, manife
 func (d *deleter) add(keys []string) {
 	d.mu.Lock()
 	d.queued = d.clock.Now()
-	hasReaders := checkpoint.HasViews(d.manifest())
+	hasReaders := mayHaveReaders(d.manifest())
 	for _, k := range keys {
 		if _, _, isPack := d.store.Paths.ParsePack(k); isPack && hasReaders {
 			d.spared = append(d.spared, sparedPack{k, d.queued.Add(readerGrace)})
@@ -83,6 +85,16 @@ func (d *deleter) add(keys []string) {
 	}
 	d.mu.Unlock()
 	base.Signal(d.wake)
+}
+
+// mayHaveReaders reports whether a job has materialized views, or copied views, whose rows a verification
+// reads. The manifest may be nil.
+func mayHaveReaders(manifest *pb.Manifest) bool {
+	if checkpoint.HasViews(manifest) {
+		return true
+	}
+	p, err := checkpoint.PlanOf(manifest)
+	return err == nil && slices.ContainsFunc(p.Mirrors, func(m plan.Mirror) bool { return len(m.Views) > 0 })
 }
 
 // release queues the packs that are spared no later than a time. The caller holds the lock.

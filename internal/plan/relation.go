@@ -38,12 +38,12 @@ type Relation struct {
 	Nodes []string `json:"nodes,omitempty"`
 	// Origins has the columns that a materialized view takes unchanged from captured tables, by name.
 	Origins map[string]ColumnOrigin `json:"origins,omitempty"`
-	// Zone and Clock are the time zone of a materialized view, and the step of its now(). Both may be zero.
+	// Zone and Clock are the time zone of a materialized or copied view, and the step of its now(). Both may be zero.
 	Zone  string        `json:"zone,omitempty"`
 	Clock time.Duration `json:"clock,omitzero"`
 	// IsDefaultZone means that Zone is that of the job's database, and changes with it.
 	IsDefaultZone bool `json:"is_default_zone,omitzero"`
-	// Zones is set for a materialized view.
+	// Zones is set for such a view.
 	Zones ZoneUse `json:"zones,omitzero"`
 	// ImplicitClock is set for a client view whose now() advances by ImplicitClockStep.
 	ImplicitClock bool `json:"implicit_clock,omitzero"`
@@ -54,7 +54,7 @@ type Relation struct {
 	// Stars has the captured tables that a view or a sink selects with *, or uses as whole rows. It maps the name
 	// of each source to the columns that the statement knows of it.
 	Stars map[string][]string `json:"stars,omitempty"`
-	// RenamedRows is set for a materialized view. It includes those of the plain views that the view reads.
+	// RenamedRows is set for a materialized or copied view. It includes those of the plain views that it reads.
 	RenamedRows []RenamedRow `json:"renamed_rows,omitzero"`
 	// NameWarning says that a migration has given a name in a statement of the script to another object.
 	NameWarning string `json:"name_warning,omitempty"`

@@ -28,6 +28,10 @@ func (p *mirrorPlanner) decideViews(ctx context.Context, m *mirror.Mirror, listi
 	for _, r := range p.intent.Rejections {
 		facts.Keyless[r.Operator] = facts.Keyless[r.Operator] || lacksKey(p.was, r)
 	}
+	facts.Repaired = map[string]bool{}
+	for _, r := range p.intent.RepairRows {
+		facts.Repaired[r.Source] = true
+	}
 	if p.unreachable[m.Name] == nil {
 		p.addLostDestinations(ctx, m, facts.Earlier.Views, facts.Replaced)
 		views := m.DecideViews(facts, listing)

@@ -106,7 +106,8 @@ func printCounts(w io.Writer, noun string, results []verify.Result) {
 }
 
 func printAdvice(w io.Writer, tables []Table) {
-	if slices.ContainsFunc(tables, func(t Table) bool { return t.latest().Verdict == verify.Unconfirmed }) {
+	mayBeBehind := func(t Table) bool { return t.latest().Verdict == verify.Unconfirmed && t.latest().IsRepairable() }
+	if slices.ContainsFunc(tables, mayBeBehind) {
 		fmt.Fprintln(w, "Unconfirmed rows may be changes that the job has yet to publish. All other rows are equal. "+
 			"To decide, verify again while the job runs.")
 	}

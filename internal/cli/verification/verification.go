@@ -105,7 +105,7 @@ func (c Command) Run(ctx context.Context) (int, error) {
 	if rate > 0 && len(tables) > 0 {
 		rate = max(1, rate/min(concurrency, len(tables)))
 	}
-	inOrder(len(tables), func(i int) {
+	inOrder(tables, func(i int) {
 		report.Tables[i].Result = c.abridge(c.Job.Verify(ctx, tables[i], rate))
 	}, func(i int) {
 		if !c.JSON && ctx.Err() == nil {
@@ -113,7 +113,7 @@ func (c Command) Run(ctx context.Context) (int, error) {
 		}
 	})
 	if c.Repair && ctx.Err() == nil {
-		err = c.repair(ctx, report.Tables, rate)
+		err = c.repair(ctx, tables, report.Tables, rate)
 	}
 	for _, name := range views { // One at a time, because each needs a replication slot.
 		r := c.abridge(c.Job.VerifyView(ctx, cache, name))
@@ -158,7 +158,7 @@ func (c Command) selectRelations(manifest *pb.Manifest) (tables []verify.Table, 
 	slices.Sort(views)
 	if len(isKnown) == 0 {
 		return nil, nil, base.WithKind(base.Invalid, fmt.Errorf("job %q has no materialized view, and no mirror that "+
-			"copies tables to a destination", manifest.Job))
+			"copies tables or views to a destination", manifest.Job))
 	}
 	for _, name := range c.Table {
 		if !isKnown[name] {
@@ -176,12 +176,14 @@ func (c Command) abridge(r verify.Result) verify.Result {
 
 // repair requests the repair of all tables that differ, and compares them again if the job is
 // running.
-func (c Command) repair(ctx context.Context, all []Table, rate int) error {
+func (c Command) repair(ctx context.Context, selected []verify.Table, all []Table, rate int) error {
+	var differing []verify.Table
 	var tables []*Table
 	var results []verify.Result
 	for i, t := range all {
 		if t.IsRepairable() {
 			tables, results = append(tables, &all[i]), append(results, t.Result)
+			differing = append(differing, selected[i])
 		}
 	}
 	if len(tables) == 0 {
@@ -190,7 +192,7 @@ func (c Command) repair(ctx context.Context, all []Table, rate int) error {
 	if err := c.Job.RequestRepair(ctx, results...); err != nil {
 		return err
 	}
-	inOrder(len(tables), func(i int) {
+	inOrder(differing, func(i int) {
 		tables[i].Repair = Requested
 		if after, ok := c.Job.Recheck(ctx, results[i], rate); ok {
 			tables[i].Repair, tables[i].After = Done, new(c.abridge(after))
@@ -237,9 +239,11 @@ func (c Command) finish(ctx context.Context, report Report) (code int, _ error) 
 	return code, encoder.Encode(report)
 }
 
-// inOrder calls work concurrently for the numbers below n, and then for each of them done, in
-// order.
-func inOrder(n int, work, done func(i int)) {
+// inOrder calls work concurrently for the indexes of some tables, and then for each of them done, in
+// order. Copied views take turns, because each needs a replication slot.
+func inOrder(tables []verify.Table, work, done func(i int)) {
+	n := len(tables)
+	var slot sync.Mutex
 	next, finished := make(chan int, n), make([]chan struct{}, n)
 	for i := range n {
 		next <- i
@@ -251,7 +255,13 @@ func inOrder(n int, work, done func(i int)) {
 	for range concurrency {
 		workers.Go(func() {
 			for i := range next {
-				work(i)
+				if tables[i].IsView {
+					slot.Lock()
+					work(i)
+					slot.Unlock()
+				} else {
+					work(i)
+				}
 				close(finished[i])
 			}
 		})

@@ -89,6 +89,11 @@ func UpdateVerified(ctx context.Context, store *checkpoint.Store, manifest *pb.M
 	for _, s := range manifest.Sources {
 		sources[s.Name] = true
 	}
+	for _, m := range Planned(manifest) {
+		for _, view := range m.Views {
+			sources[view.Source] = true
+		}
+	}
 	for attempt := 1; ; attempt++ {
 		v, version, err := readVerified(ctx, store, manifest.Run)
 		if err != nil {

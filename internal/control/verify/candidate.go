@@ -98,7 +98,7 @@ func (c *comparison) newCandidate(row rowhash.Row, locator []int) *candidate {
 	}
 	for _, column := range c.table.Key {
 		cell := row[column]
-		if cell.Null || cell.Invalid {
+		if (cell.Null && !c.keyMayBeNull) || cell.Invalid {
 			return &candidate{id: x.id}
 		}
 		cell.Bytes = strings.Clone(cell.Bytes)
@@ -151,7 +151,8 @@ func abbreviate(text string) string {
 
 // rangesOf returns a few sorted ranges that contain all candidates.
 func (c *comparison) rangesOf(all []*candidate) (ranges []rowhash.Range) {
-	if !c.table.HasRanges() || slices.ContainsFunc(all, func(x *candidate) bool { return x.key == nil }) {
+	isInNoRange := func(x *candidate) bool { return x.key == nil || x.key[0].Null }
+	if !c.table.HasRanges() || slices.ContainsFunc(all, isInNoRange) {
 		return []rowhash.Range{{}}
 	}
 	t := c.table.Leading().Type

@@ -51,6 +51,11 @@ func (j *Job) awaitCopy(ctx context.Context, t Table) error {
 }
 
 func isCopied(manifest *pb.Manifest, t Table) bool {
+	if t.IsView {
+		p, err := checkpoint.PlanOf(manifest)
+		return err == nil && manifest.Checkpointed && p.Node(t.Sink) != nil &&
+			!checkpoint.IsCopyingView(manifest, p, p.Node(t.Sink))
+	}
 	splits := checkpoint.SourceOf(manifest, t.Source).GetSplits()
 	return len(splits) > 0 && splits[0].Copy == pb.TableCopy_COPIED
 }
@@ -124,13 +129,19 @@ func (j *Job) readManifest(ctx context.Context, t Table) (*pb.Manifest, error) {
 	} else if manifest.Run != t.manifest.Run {
 		return nil, errors.New("the job has started over")
 	}
-	isSame := func(now plan.MirrorTable) bool {
-		return now.Source == t.Source && now.Active() && now.Definition == t.Definition &&
-			now.Destination == t.Destination
-	}
-	hasTable := func(m plan.Mirror) bool { return slices.ContainsFunc(m.Tables, isSame) }
-	if manifest.Fingerprint != t.manifest.Fingerprint && !slices.ContainsFunc(mirrors.Planned(manifest), hasTable) {
+	if manifest.Fingerprint != t.manifest.Fingerprint && !slices.ContainsFunc(mirrors.Planned(manifest), t.isIn) {
+		if t.IsView {
+			return nil, errReplaced
+		}
 		return nil, connectors.ErrReplan
 	}
 	return manifest, nil
+}
+
+// isIn reports whether a mirror still copies the table in the same way.
+func (t Table) isIn(m plan.Mirror) bool {
+	return slices.ContainsFunc(m.Copied(), func(now plan.MirrorTable) bool {
+		return now.Source == t.Source && now.Active() && now.Definition == t.Definition &&
+			now.Destination == t.Destination && slices.Equal(now.Key, t.Key)
+	})
 }

@@ -31,17 +31,22 @@ var defaultLimits = limits{partRows: 100_000, splitBits: 6, splitCells: 4096, le
 // errEnough ends a comparison that has found too many differences.
 var errEnough = errors.New("too many differences")
 
+// errSteady means that further samples are needless, because nothing has been written since the last catch-up.
+var errSteady = errors.New("the source has not changed")
+
 // comparison compares some ranges of one table.
 type comparison struct {
 	limits
-	table       rowhash.Table
-	source      rowhash.Reader
-	destination rowhash.Destination
-	storesJSON  bool // see rowhash.JSONDestination
+	table        rowhash.Table
+	source       rowhash.Reader
+	destination  rowhash.Destination
+	storesJSON   bool // see rowhash.JSONDestination
+	keyMayBeNull bool // as for a view; the source then finds a key with nulls, too
 	// catchUp waits until the destination has all earlier changes of the source. It returns a
 	// *stoppedError if the job cannot be asked.
 	catchUp func(context.Context) error
-	sleep   func(context.Context, time.Duration) error
+	// sleep pauses between two samples of the source. It may return errSteady.
+	sleep func(context.Context, time.Duration) error
 
 	parts   []rowhash.Range // consecutive
 	pending []*candidate

@@ -40,6 +40,7 @@ type findings struct {
 	changing          int
 	needsCopy         bool // a repair by key would not do
 	isTruncated       bool
+	staleInputs       []string      // the sources of a view's tables, if the job's own result is wrong
 	stopped           *stoppedError // why the differences are not confirmed; may be nil
 }
 
@@ -151,7 +152,9 @@ func (c *comparison) watch(ctx context.Context, open []*candidate, histories map
 			break
 		}
 		// Equal pauses could stay in step with the application.
-		if err := c.sleep(ctx, time.Duration(i)*time.Millisecond); err != nil {
+		if err := c.sleep(ctx, time.Duration(i)*time.Millisecond); errors.Is(err, errSteady) {
+			break
+		} else if err != nil {
 			return err
 		}
 		if err := c.sample(ctx, open, histories); err != nil {

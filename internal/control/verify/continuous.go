@@ -97,7 +97,7 @@ func (j *Job) nextDue(tables []Table, record *mirrors.Verified) int {
 			since, wait = v.Pass.Stepped, 0
 		case v.Repairing:
 			wait = 0
-		case v.Problem != "":
+		case v.Problem != "" && !t.IsView: // The query of a view is costly, and a tie would never go away.
 			wait = min(wait, retryAfter)
 		}
 		isDue := !now.Before(since.Add(wait)) && !now.Before(record.Paid[t.Mirror])

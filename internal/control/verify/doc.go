@@ -29,6 +29,12 @@
 // trusted roles can change it. If the query leaves an order open and rows differ, further readings of it
 // in the same snapshot show which rows a tie can explain.
 //
+// # Copied views
+//
+// The destination of a view that a mirror copies never shows a known checkpoint, so it cannot be
+// compared with a snapshot directly. The result table of its sink links the two. The destination is
+// compared with that table as with a source, and the table with the query as if it were a view.
+//
 // # Invariants
 //
 //   - Memory does not depend on the size of a table.

@@ -26,6 +26,8 @@ import (
 // maxStepRows bounds the ranges of a step, and so its memory.
 const maxStepRows = 16_000_000
 
+var errUnsupported = errors.New("the connectors of its mirror do not support verification")
+
 // Job verifies the tables of a job. It is safe for concurrent use if Sync is.
 type Job struct {
 	Store   *checkpoint.Store
@@ -38,7 +40,7 @@ type Job struct {
 	Patience time.Duration
 }
 
-// Table is a mirrored table as of a checkpoint.
+// Table is a mirrored table or a copied view, as of a checkpoint.
 type Table struct {
 	Mirror string
 	plan.MirrorTable
@@ -47,7 +49,7 @@ type Table struct {
 	manifest *pb.Manifest
 }
 
-// Tables returns the tables that the mirrors of a manifest copy or have set aside.
+// Tables returns the tables and views that the mirrors of a manifest copy or have set aside.
 func (j *Job) Tables(manifest *pb.Manifest) (all []Table, _ error) {
 	for _, planned := range mirrors.Planned(manifest) {
 		var m *mirror.Mirror
@@ -57,13 +59,14 @@ func (j *Job) Tables(manifest *pb.Manifest) (all []Table, _ error) {
 		isSame := m != nil
 		if isSame { // otherwise it might read columns that have been excluded since
 			_, isSame = m.Keep(planned)
+			isSame = isSame && m.KeepsViews(planned)
 		}
 		if !isSame {
 			return nil, base.WithKind(base.Invalid, fmt.Errorf("mirror %q has other tables, columns or "+
 				"destinations in the job's last checkpoint: start the edited job first", planned.Name))
 		}
-		for _, t := range planned.Tables {
-			if !t.IsOnDemand() && !t.Dropped {
+		for _, t := range planned.Copied() {
+			if !t.Dropped {
 				all = append(all, Table{planned.Name, t, m, manifest})
 			}
 		}
@@ -72,26 +75,31 @@ func (j *Job) Tables(manifest *pb.Manifest) (all []Table, _ error) {
 }
 
 // Verify compares a whole table. Unless rate is 0, it pauses so as to read that many rows per
-// second.
+// second. A copied view needs a free replication slot for a moment.
 func (j *Job) Verify(ctx context.Context, t Table, rate int) Result {
 	rows := int64(maxStepRows)
 	if rate > 0 {
 		rows = min(rows, int64(rate)*stepSeconds)
 	}
-	return j.compare(ctx, t, func(c *comparison) (err error) {
-		began := j.Store.Clock.Now()
+	began := j.Store.Clock.Now()
+	pause := func(f *findings) error {
+		if rate == 0 {
+			return nil
+		}
+		return j.Store.Clock.Sleep(ctx, began.Add(f.cost(rate)).Sub(j.Store.Clock.Now()))
+	}
+	r := j.compare(ctx, t, func(c *comparison) (err error) {
 		for after := (*types.Value)(nil); ; {
-			if after, err = c.run(ctx, after, rows); err != nil {
+			if after, err = c.run(ctx, after, rows); err != nil || after == nil {
 				return err
 			}
-			if rate > 0 {
-				err = j.Store.Clock.Sleep(ctx, began.Add(c.cost(rate)).Sub(j.Store.Clock.Now()))
-			}
-			if err != nil || after == nil {
+			if err := pause(&c.findings); err != nil {
 				return err
 			}
 		}
 	})
+	_ = pause(&r.findings) // The result is complete even if ctx ends now.
+	return r
 }
 
 // cost returns the time that the comparison may take at a rate.
@@ -113,13 +121,20 @@ func (j *Job) compare(ctx context.Context, t Table, run func(*comparison) error)
 	if err = run(c); err != nil && ctx.Err() != nil {
 		err = context.Cause(ctx)
 	}
-	return conclude(t, began, c.findings, err)
+	r := conclude(t, began, c.findings, err)
+	if t.IsView && err == nil {
+		return j.compareWithQuery(ctx, r)
+	}
+	return r
 }
 
 // whyIncomparable returns why the destination is not meant to equal the table, or "".
 func (t Table) whyIncomparable() string {
 	if t.Changes.InsertsOnly {
 		return "its destination gets only inserts"
+	}
+	if t.IsView && t.Active() && checkpoint.ResultOf(t.manifest, t.Sink) == nil {
+		return "it reads no table"
 	}
 	return ""
 }
@@ -128,10 +143,12 @@ func (j *Job) open(ctx context.Context, t Table) (*comparison, error) {
 	if t.Problem != "" {
 		return nil, errors.New("it is set aside: " + t.Problem)
 	}
-	source, isSource := t.mirror.SourceOf(t.MirrorTable, plan.MirrorCopy).(rowhash.Source)
-	destination, isDestination := t.mirror.SinkOf(t.MirrorTable).(rowhash.Destination)
-	if !isSource || !isDestination {
-		return nil, errors.New("the connectors of its mirror do not support verification")
+	if t.IsView {
+		return j.openView(ctx, t)
+	}
+	source, ok := t.mirror.SourceOf(t.MirrorTable, plan.MirrorCopy).(rowhash.Source)
+	if !ok {
+		return nil, errUnsupported
 	}
 	if err := j.awaitCopy(ctx, t); err != nil {
 		return nil, err
@@ -144,7 +161,21 @@ func (j *Job) open(ctx context.Context, t Table) (*comparison, error) {
 		return f.Name == t.Changes.SoftDeleteColumn || f.Name == t.Changes.ChangeTimeColumn
 	}
 	described = arrow.NewSchema(slices.DeleteFunc(described.Fields(), isAdded), new(described.Metadata()))
-	c := &comparison{limits: defaultLimits, table: rowhash.NewTable(described, t.Key), destination: destination}
+	c, err := j.newComparison(t, described, t.Key)
+	if err != nil {
+		return nil, err
+	}
+	c.source, err = source.OpenChecksums(ctx, j.envOf(t.manifest), described, c.table)
+	return c, err
+}
+
+// newComparison returns a comparison that lacks only its source.
+func (j *Job) newComparison(t Table, columns *arrow.Schema, key []string) (*comparison, error) {
+	destination, ok := t.mirror.SinkOf(t.MirrorTable).(rowhash.Destination)
+	if !ok {
+		return nil, errUnsupported
+	}
+	c := &comparison{limits: defaultLimits, table: rowhash.NewTable(columns, key), destination: destination}
 	for _, column := range c.table.Key {
 		c.keyTypes = append(c.keyTypes, c.table.Columns[column].Type)
 	}
@@ -156,8 +187,7 @@ func (j *Job) open(ctx context.Context, t Table) (*comparison, error) {
 	if column := t.Changes.SoftDeleteColumn; column != "" {
 		c.destination = liveRows{destination, column}
 	}
-	c.source, err = source.OpenChecksums(ctx, j.envOf(t.manifest), described, c.table)
-	return c, err
+	return c, nil
 }
 
 func (j *Job) envOf(manifest *pb.Manifest) connectors.Env {

@@ -11,8 +11,10 @@ import (
 )
 
 // IsRepairable reports whether the result has differences that the job may remove. Reading a row
-// again does no harm, so they need not be confirmed.
-func (r Result) IsRepairable() bool { return r.Verdict == Different || r.Verdict == Unconfirmed }
+// again does no harm, so they need not be confirmed. But a new copy of a view would settle no tie.
+func (r Result) IsRepairable() bool {
+	return r.Verdict == Different || (r.Verdict == Unconfirmed && len(r.findings.differing) > 0)
+}
 
 // RequestRepair asks the job to read the rows that differ again. The results must be repairable.
 func (j *Job) RequestRepair(ctx context.Context, results ...Result) error {
@@ -21,6 +23,9 @@ func (j *Job) RequestRepair(ctx context.Context, results ...Result) error {
 	for _, r := range results {
 		run = r.table.manifest.Run
 		all = append(all, request.Rows{Source: r.table.Source, Key: r.table.Key, Keys: r.keys()})
+		for _, source := range r.findings.staleInputs {
+			all = append(all, request.Rows{Source: source})
+		}
 	}
 	newest := func(ctx context.Context) (*pb.Manifest, error) {
 		manifest, _, err := j.Store.ReadBare(ctx)

@@ -19,10 +19,8 @@ import (
 	"github.com/sabot-stream/sabot/arrow/calendar"
 	"github.com/sabot-stream/sabot/arrow/text"
 	"github.com/sabot-stream/sabot/arrow/types"
-	"github.com/sabot-stream/sabot/arrow/vector"
 	"github.com/sabot-stream/sabot/connectors/rowhash"
 	"github.com/sabot-stream/sabot/internal/parser"
-	"github.com/sabot-stream/sabot/view"
 )
 
 const (
@@ -37,7 +35,7 @@ const (
 // rowDiff compares a view with the database's result, as multisets. Like a grace hash join, it first
 // partitions both into temporary files. Checksums would not do, because floats need a tolerance.
 type rowDiff struct {
-	view  *view.Materialized
+	view  *storedRows
 	table rowhash.Table
 	match []int // the columns by which rows are paired: the key, or else all but the floats
 
@@ -65,19 +63,18 @@ type textRow struct {
 	Origin int // 0 for the view, or else its position in rowDiff.readings, from 1
 }
 
-func newRowDiff(v *view.Materialized) (*rowDiff, error) {
-	d := &rowDiff{view: v, table: rowhash.Table{Columns: v.Schema.Fields()}}
-	key := v.UniqueKey()
+func newRowDiff(v *storedRows) (*rowDiff, error) {
+	d := &rowDiff{view: v, table: rowhash.Table{Columns: v.columns}}
 	for i, f := range d.table.Columns {
-		isKey := slices.Contains(key, f.Name)
+		isKey := slices.Contains(v.key, f.Name)
 		if isKey {
 			d.table.Key = append(d.table.Key, i)
 		}
-		if (isKey || len(key) == 0) && toleranceOf(f.Type) == 0 {
+		if (isKey || len(v.key) == 0) && toleranceOf(f.Type) == 0 {
 			d.match = append(d.match, i)
 		}
 	}
-	for range min(1+v.Rows/partitionRows, maxPartitions) {
+	for range min(1+v.count/partitionRows, maxPartitions) {
 		file, err := os.CreateTemp("", "sabot-verify-")
 		if err == nil {
 			buffer := bufio.NewWriter(file)
@@ -99,32 +96,17 @@ func (d *rowDiff) close() {
 }
 
 func (d *rowDiff) addView(ctx context.Context) error {
-	var names []string
-	for _, f := range d.table.Columns {
-		names = append(names, f.Name)
-	}
-	row, columns := textRow{Values: make([]string, len(names))}, make([]vector.Vector, len(names))
-	for rows, err := range d.view.Scan(ctx, names...) {
-		if err != nil {
-			return err
-		}
-		for i := range columns {
-			columns[i] = vector.Of(rows.Column(i))
-		}
-		for r := range int(rows.NumRows()) {
-			for i, f := range d.table.Columns {
-				row.Values[i] = nullText
-				if !columns[i].IsNull(r) {
-					row.Values[i] = string(text.AppendPostgres(nil, f.Type, columns[i].Value(r), calendar.UTC))
-				}
-				d.viewBytes += sizeOf(row.Values[i])
+	row := textRow{Values: make([]string, len(d.table.Columns))}
+	return d.view.each(ctx, func(cells rowhash.Row) error {
+		for i, f := range d.table.Columns {
+			row.Values[i] = nullText
+			if !cells[i].Null {
+				row.Values[i] = string(text.AppendPostgres(nil, f.Type, cells[i].Value, calendar.UTC))
 			}
-			if err := d.add(row); err != nil {
-				return err
-			}
+			d.viewBytes += sizeOf(row.Values[i])
 		}
-	}
-	return nil
+		return d.add(row)
+	})
 }
 
 // sizeOf includes the header of the string.

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/rowhash"
 	"github.com/sabot-stream/sabot/internal/control/clientview"
@@ -59,13 +61,16 @@ func incomparable(format string, args ...any) error {
 	return fmt.Errorf("%w: %s", rowhash.ErrIncomparable, fmt.Sprintf(format, args...))
 }
 
-func newViewQuery(p, outline *plan.Plan, name string) (_ *viewQuery, err error) {
-	root := p.Relation(plan.MaterializedRelation.ID(name))
+// newViewQuery returns the query of the view at a target. The root describes its result, and may be nil.
+func newViewQuery(p, outline *plan.Plan, root *plan.Relation, target plan.Target) (_ *viewQuery, err error) {
 	if root == nil || len(root.Nodes) == 0 {
 		return nil, incomparable("it is not written in SQL")
 	}
 	q := &viewQuery{plan: p, outline: outline, root: root, node: p.Node(root.Nodes[0])}
 	q.relations, q.functions = map[plan.Target]*relation{}, map[string]*function{}
+	if target.Mirror != "" { // describeOwn finds those of the job's own views.
+		q.renamedRows = slices.Clone(root.RenamedRows)
+	}
 	readsTable := false
 	p.WalkUpstream(q.node, func(n *plan.Node) bool {
 		switch {
@@ -80,12 +85,35 @@ func newViewQuery(p, outline *plan.Plan, name string) (_ *viewQuery, err error) 
 		return true
 	})
 	if err == nil && readsTable {
-		err = q.add(plan.Target{Name: name}, 0)
+		err = q.add(target, root.Clock)
 	}
 	if err == nil && len(q.tables) == 0 {
 		err = incomparable("it reads no table")
 	}
 	return q, err
+}
+
+// mirroredTables returns the sources of the mirrors' tables that the query reads, as in plan.MirrorTable.
+func (q *viewQuery) mirroredTables() (sources []string) {
+	for _, r := range q.relations {
+		if r.listed.Source != "" {
+			sources = append(sources, r.listed.Source)
+		}
+	}
+	slices.Sort(sources)
+	return sources
+}
+
+// inputRows estimates the rows that the database reads for the query, from the job's copies of its tables.
+func (q *viewQuery) inputRows(manifest *pb.Manifest) (rows int64) {
+	sizes := checkpoint.TableSizes(manifest)
+	q.plan.WalkUpstream(q.node, func(n *plan.Node) bool {
+		if n.Normalize != nil {
+			rows += sizes[n.Name].Rows
+		}
+		return true
+	})
+	return rows
 }
 
 // add adds a relation after all that it reads. A plain view has the clock of its first reader.
@@ -185,7 +213,11 @@ func (q *viewQuery) resolveDomain(t *parser.TypeName, text string, depth int) bo
 
 func (q *viewQuery) describeMirrored(r *relation, target plan.Target) error {
 	listing := q.plan.MirrorOf(target.Mirror)
-	if d, ok := listing.View(target.Schema, target.Name); ok {
+	d, isView := listing.ViewBehind(target.Schema, target.Name) // The job reads the view instead of its table.
+	if !isView {
+		d, isView = listing.View(target.Schema, target.Name)
+	}
+	if isView {
 		r.listed, r.columns, r.bound = d.AsTable(), d.Columns, map[plan.NameList]plan.Target{}
 		r.definition = d.Definition
 		return r.parse(d.SQL)

@@ -13,6 +13,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors/rowhash"
 	"github.com/sabot-stream/sabot/internal/control/fresh"
 	"github.com/sabot-stream/sabot/internal/parser"
+	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/view"
 )
 
@@ -22,12 +23,26 @@ const maxAlignments = 50
 // VerifyView compares a materialized view with the result of its query in the database that it reads.
 // The job's Patience bounds the whole comparison.
 func (j *Job) VerifyView(ctx context.Context, commits *view.Cache, name string) Result {
-	patience := cmp.Or(j.Patience, DefaultPatience)
+	c := viewComparison{Job: j, commits: commits, result: Result{View: name, Began: j.Store.Clock.Now()}}
+	c.find = func(at *view.View) (*storedRows, error) { return materializedRows(at, name) }
+	c.queryIn = func(p *plan.Plan) (*viewQuery, error) {
+		return newViewQuery(p, j.Outline, p.Relation(plan.MaterializedRelation.ID(name)), plan.Target{Name: name})
+	}
+	return c.conclude(ctx)
+}
+
+// conclude runs the comparison, and returns its result.
+func (c *viewComparison) conclude(ctx context.Context) Result {
+	patience := cmp.Or(c.Patience, DefaultPatience)
 	ctx, cancel := context.WithTimeoutCause(ctx, patience,
 		fmt.Errorf("the comparison has exceeded its timeout of %s", patience))
 	defer cancel()
-	c := viewComparison{Job: j, commits: commits, result: Result{View: name, Began: j.Store.Clock.Now()}}
 	err := c.run(ctx)
+	// A job that runs only until it is idle deletes earlier checkpoints whenever it has caught up. That
+	// shows before the query runs.
+	for attempt := 1; errors.Is(err, view.ErrStale) && attempt < maxAttempts; attempt++ {
+		err = c.run(ctx)
+	}
 	r := c.result
 	switch {
 	case errors.Is(err, rowhash.ErrIncomparable):
@@ -39,25 +54,28 @@ func (j *Job) VerifyView(ctx context.Context, commits *view.Cache, name string) 
 	case c.query.doubt != "":
 		r.Verdict, r.Reason = Unconfirmed, c.query.doubt
 	default:
-		r.Verdict, r.Reason = Different, strings.Join(c.rows.Omitted.Warnings("the view"), "; ")
+		r.Verdict, r.Reason = Different, strings.Join(c.rows.warnings, "; ")
 	}
 	return r
 }
 
-// viewComparison is one call of VerifyView.
+// viewComparison compares the job's result of a view with that of the database.
 type viewComparison struct {
 	*Job
 	commits *view.Cache
-	result  Result
-	query   *viewQuery
-	rows    *view.Materialized // as of the database's snapshot
-	at      time.Time          // the value of now() in them
+	find    func(*view.View) (*storedRows, error)
+	queryIn func(*plan.Plan) (*viewQuery, error) // takes the plan of a checkpoint at which find has succeeded
+
+	result Result
+	query  *viewQuery
+	rows   *storedRows // as of the database's snapshot
+	at     time.Time   // the value of now() in them
 }
 
 // viewCommit is a checkpoint at which a view serves.
 type viewCommit struct {
 	*view.View
-	rows    *view.Materialized
+	rows    *storedRows
 	stopped error // why the job could not be asked to catch up, or nil
 }
 
@@ -71,7 +89,7 @@ func (c *viewComparison) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if c.query, err = newViewQuery(p, c.Outline, c.result.View); err != nil {
+	if c.query, err = c.queryIn(p); err != nil {
 		return err
 	}
 	tables := c.query.tables
@@ -155,13 +173,7 @@ func (c *viewComparison) newest(ctx context.Context) (commit viewCommit, err err
 	if commit.View, err = c.commits.Newest(ctx, c.Store.Paths.Job()); err != nil {
 		return commit, err
 	}
-	switch commit.rows, err = commit.Find(c.result.View); {
-	case err != nil:
-	case commit.rows.Failure != "":
-		err = errors.New("it is set aside: " + commit.rows.Failure)
-	case commit.rows.Building != "":
-		err = fmt.Errorf("it is being built (%s)", commit.rows.Building)
-	}
+	commit.rows, err = c.find(commit.View)
 	return commit, err
 }
 
@@ -177,7 +189,7 @@ func (c *viewComparison) synced(ctx context.Context) (viewCommit, error) {
 }
 
 // align sets c.rows, and gives db the matching snapshot. The view must still have the planned definition.
-func (c *viewComparison) align(ctx context.Context, db rowhash.Querier, planned *view.Materialized) error {
+func (c *viewComparison) align(ctx context.Context, db rowhash.Querier, planned *storedRows) error {
 	for range maxAlignments {
 		var commit viewCommit
 		found, err := db.Align(ctx, func(ctx context.Context) (rowhash.Checkpoint, error) {
@@ -191,8 +203,8 @@ func (c *viewComparison) align(ctx context.Context, db rowhash.Querier, planned 
 		switch {
 		case err != nil:
 			return err
-		case commit.rows.ID != planned.ID || commit.rows.Query != planned.Query:
-			return errors.New("it has been replaced during the comparison")
+		case commit.rows.definition != planned.definition:
+			return errReplaced
 		case found:
 			c.rows, c.at = commit.rows, time.UnixMicro(commit.Manifest().ClockUs)
 			if commit.stopped != nil { // Nothing has flushed the log, or checked for DDL.

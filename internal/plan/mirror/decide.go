@@ -41,6 +41,9 @@ type Facts struct {
 	Replaced map[string]bool
 	// Keyless has the sinks of the views whose key has just turned out not to identify their rows.
 	Keyless map[string]bool
+	// Repaired has the sources of the views whose destinations a verification has found to differ. Unlike Named,
+	// it overrides no doubts.
+	Repaired map[string]bool
 	// Taken has the names of the job's other sinks, by their locations in lower case. Decide adds its own.
 	Taken map[string]string
 }

@@ -51,6 +51,13 @@ func (m *Mirror) copiesView(name connectors.TableName) bool {
 	return slices.ContainsFunc(m.views, matches) && !slices.ContainsFunc(m.exclude, matches)
 }
 
+// KeepsViews reports whether the active views of a committed plan would keep their destinations.
+func (m *Mirror) KeepsViews(earlier plan.Mirror) bool {
+	return !slices.ContainsFunc(earlier.Views, func(v plan.MirrorTable) bool {
+		return v.Active() && (!m.copiesView(nameOf(v)) || m.SinkOf(v).Capabilities().Location != v.Destination)
+	})
+}
+
 // DecideViews is like Decide for the views in a listing, which has the tables and definitions of the next
 // plan. Of the facts, it ignores those about sources. The compiler has yet to choose the key of each view.
 func (m *Mirror) DecideViews(f Facts, listing plan.Mirror) (views []Table) {
@@ -106,6 +113,7 @@ func (m *Mirror) decideView(f Facts, was plan.MirrorTable, d plan.MirrorDefiniti
 	t.Destination = location
 	t.Resumes = was.Problem != "" && !was.Unbound && !t.Unclaimed
 	mustCopy := isNamed || f.CopyAll || slices.Contains(f.Rewound, was.Sink) || t.Unclaimed || !was.Active()
+	mustCopy = mustCopy || f.Repaired[was.Source]
 	if mustCopy && !was.Unbound {
 		t.Copies++
 	}
