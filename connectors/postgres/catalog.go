@@ -222,6 +222,23 @@ func readCatalogs(ctx context.Context, db *pgx.Conn, sources []Source, publicati
 
 var errCatalog = errors.New("read the definition")
 
+// maxGenericTables is the number of tables up to which catalogQuery uses its generic plan, which expects ten.
+const maxGenericTables = 100
+
+// queryPrepared scans the only row of a query that the session plans once. A source reads its catalogs for each
+// checkpoint, and planning that query costs the server four times as much as running it for a few tables.
+func queryPrepared(ctx context.Context, db *pgx.Conn, sql string, args []any, dest ...any) error {
+	if _, err := db.Prepare(ctx, sql, sql); err != nil { // It does nothing the second time.
+		return err
+	}
+	const setMode = "select pg_catalog.set_config('plan_cache_mode', $1, true)"
+	var batch pgx.Batch // Its statements share a transaction.
+	batch.Queue(setMode, "force_generic_plan")
+	batch.Queue(sql, args...).QueryRow(func(row pgx.Row) error { return row.Scan(dest...) })
+	batch.Queue(setMode, "auto")
+	return db.SendBatch(ctx, &batch).Close()
+}
+
 func queryCatalogs(ctx context.Context, db *pgx.Conn, sources []Source, publications []string) ([]*catalog, error) {
 	n := len(sources)
 	quoted, schemas, names := make([]string, n), make([]string, n), make([]string, n)
@@ -237,7 +254,12 @@ func queryCatalogs(ctx context.Context, db *pgx.Conn, sources []Source, publicat
 	publications = slices.Compact(slices.Sorted(slices.Values(publications)))
 	var encoded []byte
 	var rows catalogRows
-	err := db.QueryRow(ctx, catalogQuery, quoted, schemas, names, publications, pathOf(db).schemas).Scan(&encoded)
+	var err error
+	if args := []any{quoted, schemas, names, publications, pathOf(db).schemas}; n <= maxGenericTables {
+		err = queryPrepared(ctx, db, catalogQuery, args, &encoded)
+	} else {
+		err = db.QueryRow(ctx, catalogQuery, args...).Scan(&encoded)
+	}
 	if err == nil {
 		err = json.Unmarshal(encoded, &rows)
 	}
