@@ -73,10 +73,6 @@ func redactSpellings(text string, secrets []spelling) string {
 			}
 			at += i
 			from, to := at+len(s.after), at+len(wanted)
-			// The name of a replication slot contains that of its database, and the user must be able to copy it.
-			if s.isPath && ownName.MatchString(lower[max(0, from-longestName):from]) {
-				continue
-			}
 			// A word, a number or a short name is likely to be a part of others by chance.
 			if mayBeChance := isWord(s.text) || s.after != ""; !mayBeChance || standsAlone(text, from, to) {
 				matches = append(matches, match{from, to, s.shownAs})
@@ -140,11 +136,6 @@ var (
 	word         = regexp.MustCompile(`^([[:alpha:]]*|\d*)$`)
 	alphanumeric = regexp.MustCompile(`[[:alnum:]]`)
 )
-
-// ownName matches the beginning of the name of an object that a job has created in a database.
-var ownName = regexp.MustCompile(`\bsabot_\w*$`)
-
-const longestName = 63 // in PostgreSQL
 
 // isWord reports whether s has only letters, or only digits.
 func isWord(s string) bool { return word.MatchString(s) }

@@ -44,7 +44,6 @@ type spelling struct {
 	after   string // what must precede the text; may be empty
 	text    string
 	shownAs string
-	isPath  bool // of a URL, such as the name of a database
 }
 
 // spellings returns those of all secrets of the process.
@@ -77,12 +76,8 @@ func spellingsOf(value, shownAs string) []spelling {
 		all = append(all, escaped(cleaned, shownAs)...)
 	}
 	a := addressOf(value)
-	for _, part := range append(a.hosts, a.password, a.query) {
+	for _, part := range append(a.hosts, a.password, a.path, a.query) {
 		all = append(all, escaped(part, shownAs)...)
-	}
-	for _, s := range escaped(a.path, shownAs) {
-		s.isPath = true
-		all = append(all, s)
 	}
 	// Users and databases have names such as postgres, which are also ordinary words of messages.
 	for _, after := range []string{"user=", `user "`, `role "`, "://"} {
@@ -137,6 +132,7 @@ type address struct {
 var (
 	// urlParts also takes the URLs that package url refuses, because those end up in errors.
 	urlParts    = regexp.MustCompile(`^[\w+.-]+://(?:([^:@/]*)(?::(.*))?@)?([^/?]*)/?([^?]*)\??(.*)$`)
+	databaseURL = regexp.MustCompile(`^(postgres|postgresql|mysql)://`)
 	keywordPair = regexp.MustCompile(`(?:^|[\s&])(host|user|password|dbname) *= *(?:'([^']*)'|([^\s&]+))`)
 	hostAndPort = regexp.MustCompile(`^\[?([\w.:-]+?)\]?:\d+$`)
 )
@@ -147,7 +143,8 @@ func addressOf(value string) (a address) {
 	if m := urlParts.FindStringSubmatch(strings.TrimSpace(value)); m != nil {
 		a = address{user: m[1], password: m[2], database: m[4], query: m[5]}
 		hosts, pairs = strings.Split(m[3], ","), a.query
-		if !isWord(m[4]) {
+		// Jobs, mirrors and slots are named after their database, and the user must be able to copy those names.
+		if !isWord(m[4]) && !databaseURL.MatchString(m[0]) {
 			a.path = strings.TrimSuffix(m[4], "/")
 		}
 	} else {
