@@ -37,6 +37,9 @@ const (
 	// WantOtherWriter asks the sink of a mirrored table for Inspection.HasOtherWriter. Such a sink keeps no
 	// list of owners. If WantEmpty is set too, the answer matters only for an empty destination.
 	WantOtherWriter
+	// WantHighestOutput asks the sink of a mirrored table for Inspection.HighestOutput. The engine uses it to notice
+	// that its bucket is older than the destinations.
+	WantHighestOutput
 )
 
 // InspectRequest is the argument of Inspector.Inspect.
@@ -82,6 +85,9 @@ type Inspection struct {
 	// HasOtherWriter means that another run has published to the destination, which is then in use even if it
 	// is empty.
 	HasOtherWriter bool
+	// HighestOutput is the highest OutputID.Number of the run that the destination's schema has recorded for any
+	// sink. It is 0 if the sink keeps no such record.
+	HighestOutput uint64
 
 	// The sink of a copied view sets the other fields if the request has a schema, even with an error.
 

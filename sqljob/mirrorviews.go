@@ -1,6 +1,7 @@
 package sqljob
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 
@@ -94,6 +95,9 @@ func (c *compiler) copyView(r *relation) error {
 	q, err := c.decide(r, role{key: []string{}}) // Binding chooses the key.
 	if err != nil {
 		return err
+	}
+	if q.traits.ImplicitClock && r.copies.HandedOver {
+		return errors.New(plan.NeedsStepsProblem)
 	}
 	rows, err := c.build(q, q.named())
 	if err != nil {

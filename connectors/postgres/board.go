@@ -59,10 +59,11 @@ func (b *board) Now(ctx context.Context) (m connectors.Moment, err error) {
 	return m, err
 }
 
-// findApplied returns the OID of each table that is handed over, the OID of the outputsTable, the mark of the
-// table, and the last output of its sink.
+// findApplied returns the OID of each table that is handed over, the OID of the outputsTable, the handedStorage
+// and the mark of the table, and the last output of its sink.
 const findApplied = `
 select coalesce(c.oid::bigint, 0), '` + statusSchema + "." + outputsTable + `'::regclass::oid::bigint,
+	coalesce(` + handedStorage + `, ''),
 	coalesce((select number from ` + statusSchema + "." + outputsTable + `
 		where job = '' and run = '' and sink = '` + handedMarkPrefix + `' || c.oid and range = ''), 0),
 	coalesce((select max(number) from ` + statusSchema + "." + outputsTable + `
@@ -84,12 +85,13 @@ func (b *board) Applied(ctx context.Context, tables []connectors.BoardTable) (ap
 			return err
 		}
 		var oid, outputs uint32
+		var storage string
 		var mark int64
 		var last uint64
 		rows, _ := b.db.Query(ctx, findApplied, id.Job, id.Run, schemas, names, sinks) // rows carries the error
-		_, err := pgx.ForEachRow(rows, []any{&oid, &outputs, &mark, &last}, func() error {
+		_, err := pgx.ForEachRow(rows, []any{&oid, &outputs, &storage, &mark, &last}, func() error {
 			b.oids[tables[len(applied)].Name] = oid
-			if mark != markOf(id, oid, outputs) {
+			if mark != markOf(id, oid, outputs, storage) {
 				last = 0
 			}
 			applied = append(applied, last)

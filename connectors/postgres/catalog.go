@@ -255,7 +255,8 @@ func queryCatalogs(ctx context.Context, db *pgx.Conn, sources []Source, publicat
 	var encoded []byte
 	var rows catalogRows
 	var err error
-	if args := []any{quoted, schemas, names, publications, pathOf(db).schemas}; n <= maxGenericTables {
+	args := []any{quoted, schemas, names, publications, pathOf(db).schemas}
+	if n <= maxGenericTables {
 		err = queryPrepared(ctx, db, catalogQuery, args, &encoded)
 	} else {
 		err = db.QueryRow(ctx, catalogQuery, args...).Scan(&encoded)

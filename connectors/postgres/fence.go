@@ -131,10 +131,11 @@ func (w *writer) claim(ctx context.Context, id connectors.OutputID, timeout time
 // Fence implements connectors.Fencer.
 func (s *Sink) Fence(ctx context.Context, job, _ string, runs []string) error {
 	return s.with(ctx, s.connections().others, func(w *writer) (err error) {
-		if s.mirrored != nil {
-			err = w.createPrerequisites(ctx, false)
-		} else {
+		switch {
+		case s.mirrored == nil:
 			err = s.loadTable(ctx, w, nil)
+		case !w.handedOver: // Otherwise a migration has created them.
+			err = w.createPrerequisites(ctx, false)
 		}
 		if err == nil {
 			err = w.retire(ctx, job, runs)

@@ -41,6 +41,9 @@ func (s *Sink) Inspect(ctx context.Context, req connectors.InspectRequest) (foun
 		if err == nil && req.Wants(connectors.WantOtherWriter) && s.mirrored != nil {
 			found.HasOtherWriter, err = w.hasOtherWriter(ctx, req.Job, req.Runs())
 		}
+		if err == nil && req.Wants(connectors.WantHighestOutput) {
+			found.HighestOutput, err = w.highestOutput(ctx, sinkID(req))
+		}
 		return err
 	})
 	return found, err

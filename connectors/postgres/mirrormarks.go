@@ -25,10 +25,17 @@ type marks struct {
 // outputsTable then. A table that takes its place starts without marks, and so is taken over too.
 const handedMarkPrefix = "table "
 
-// markOf returns marks.own, given the OIDs of a table and of its outputsTable.
-func markOf(id connectors.OutputID, table, outputs uint32) int64 {
+// handedStorage is an expression that describes how the relation c stores its rows. It is part of the mark of a
+// table that is handed over, because the owner's migrations can change rows without the privilege to write
+// them: by TRUNCATE, by ALTER TYPE ... USING, or by dropping or renaming columns. After a harmless rewrite, such as
+// VACUUM FULL, the new copy writes nothing.
+const handedStorage = `(select string_agg(attnum || ' ' || attname, ' ' order by attnum) || ' ' || c.relfilenode
+	from pg_attribute where attrelid = c.oid and attnum > 0)`
+
+// markOf returns marks.own, given the OIDs of a table and of its outputsTable, and any handedStorage.
+func markOf(id connectors.OutputID, table, outputs uint32, storage string) int64 {
 	h := fnv.New32a()
-	fmt.Fprintf(h, "%q %q %d", id.Job, id.Run, table) // never fails
+	fmt.Fprintf(h, "%q %q %d%s", id.Job, id.Run, table, storage) // never fails
 	return int64(outputs)<<32 | int64(h.Sum32())
 }
 
@@ -37,13 +44,16 @@ func (w *writer) readMarks(ctx context.Context, t *table, id connectors.OutputID
 	if err != nil {
 		return marks{}, err
 	}
-	m := marks{stored: map[string]int64{}, own: markOf(id, t.oid, outputs), table: t.name}
+	m := marks{stored: map[string]int64{}, table: t.name}
 	if w.handedOver {
 		m.table = fmt.Sprint(handedMarkPrefix, t.oid)
 	}
-	err = w.queryTable(ctx, w.outputsName(),
-		"select coalesce(json_object_agg(range, number), '{}') from "+w.outputs()+
-			" where job = '' and run = '' and sink = $1", m.table).Scan(&m.stored)
+	var storage string
+	err = w.queryTable(ctx, w.outputsName(), `select coalesce(json_object_agg(range, number), '{}'),
+			coalesce((select `+handedStorage+` from pg_class c where $2 and oid = $3::bigint::oid), '')
+		from `+w.outputs()+` where job = '' and run = '' and sink = $1`, m.table, w.handedOver, int64(t.oid)).
+		Scan(&m.stored, &storage)
+	m.own = markOf(id, t.oid, outputs, storage)
 	return m, err
 }
 
@@ -126,4 +136,14 @@ func (w *writer) writeMarks(ctx context.Context, m marks) error {
 		select '', '', $1::text, unnest($2::text[]), $3::bigint
 		on conflict (job, run, sink, range) do update set number = excluded.number`, m.table, unmarked, m.own)
 	return err
+}
+
+// highestOutput returns the highest output that any sink of a run has recorded in the outputsTable.
+func (w *writer) highestOutput(ctx context.Context, id connectors.OutputID) (highest uint64, _ error) {
+	if outputs, err := w.oidOfOutputs(ctx); outputs == 0 {
+		return 0, err
+	}
+	err := w.queryTable(ctx, w.outputsName(), "select coalesce(max(number), 0) from "+w.outputs()+
+		" where job = $1 and run = $2 and sink <> ''", id.Job, id.Run).Scan(&highest)
+	return highest, err
 }

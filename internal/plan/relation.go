@@ -82,6 +82,11 @@ type ZoneUse struct {
 // ImplicitClockStep is the option clock of a client view that needs one, and has none.
 const ImplicitClockStep = time.Minute
 
+// NeedsStepsProblem says why a view that needs such a clock cannot be handed over. A refresh would miss the rows
+// that are newer than the last step, and each step would rewrite the table.
+const NeedsStepsProblem = "its rows would change all the time, as with now() - placed: select the time itself, " +
+	"and subtract it in the queries that read the view"
+
 // Relation returns the relation with an ID, or nil.
 func (p *Plan) Relation(id string) *Relation {
 	for _, r := range p.Relations {

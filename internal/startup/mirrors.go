@@ -335,6 +335,9 @@ func (p *mirrorPlanner) decide(ctx context.Context, m *mirror.Mirror,
 	}
 	facts.Listed = listed
 	if !m.IsOnDemand() { // Otherwise the earlier plan may still have destinations.
+		if err := p.checkBucketIsCurrent(ctx, m, facts.Earlier.Tables); err != nil {
+			return nil, err
+		}
 		p.addLostDestinations(ctx, m, facts.Earlier.Tables, facts.Replaced)
 	}
 	var traceErr error

@@ -173,6 +173,10 @@ func (p *mirrorPlanner) examine(ctx context.Context, t *mirror.Table, isNamed bo
 	if !hasRows {
 		problem = "gets its rows from another run, which may be this job in another bucket"
 	}
-	return base.WithKind(base.Invalid, fmt.Errorf("its destination, %s, %s: drop it, "+
-		"or start the job with %s, which replaces them", t.Destination, problem, remedy))
+	instead := "drop it"
+	if t.HandedOver { // The application needs the table.
+		instead = "use that bucket"
+	}
+	return base.WithKind(base.Invalid, fmt.Errorf("its destination, %s, %s: %s, "+
+		"or start the job with %s, which replaces them", t.Destination, problem, instead, remedy))
 }

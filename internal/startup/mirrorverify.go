@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/sabot-stream/sabot/checkpoint"
@@ -73,15 +74,55 @@ func (p *mirrorPlanner) addLostDestinations(ctx context.Context, m *mirror.Mirro
 	forEach(len(due), func(i int) { errs[i] = p.verify(ctx, due[i], m.SinkOf(due[i])) })
 	var again []string
 	for i, t := range due {
-		if change, ok := errors.AsType[*connectors.ChangeError](errs[i]); ok {
+		change, isLost := errors.AsType[*connectors.ChangeError](errs[i])
+		if isLost {
 			lost[t.Sink], again = true, append(again, t.Sink)
+		}
+		switch {
+		case isLost && t.HandedOver: // Its owner may alter it.
+			p.env.Log.Info("filling a table again after a migration", "sink", t.Sink, "reason", change)
+		case isLost:
 			p.env.noticeOnce(fmt.Sprintf("Warning: mirror %q: %s %s must be copied again: %v.", m.Name, t.Kind(), t.Name(),
 				change))
-		} else if errs[i] != nil {
+		case errs[i] != nil:
 			p.env.Log.Warn("cannot verify the destination of a mirrored table", "sink", t.Sink, "error", errs[i])
 		}
 	}
 	turns.repeat(again)
+}
+
+// checkBucketIsCurrent fails if a mirror's destinations have outputs that the bucket does not know. Once the job
+// has run, its own numbers hide that, so only the first listing of a process asks. One sink answers for its schema.
+func (p *mirrorPlanner) checkBucketIsCurrent(ctx context.Context, m *mirror.Mirror, copied []plan.MirrorTable) error {
+	if p.last == nil || p.intent.StartOver || p.env.turnsOf(m.Name).hasCheckedBucket.Load() {
+		return nil
+	}
+	type place struct {
+		schema       string
+		isHandedOver bool
+	}
+	seen := map[place]bool{}
+	var asked []plan.MirrorTable
+	for _, t := range copied {
+		if at := (place{t.Schema, t.HandedOver}); t.Active() && !t.IsOnDemand() && !seen[at] && len(asked) < verifiedAtStart {
+			seen[at], asked = true, append(asked, t)
+		}
+	}
+	within, cancel := context.WithTimeout(ctx, verifyTimeout)
+	defer cancel()
+	found := make([]connectors.Inspection, len(asked))
+	forEach(len(asked), func(i int) {
+		req := connectors.InspectRequest{Env: p.env.ForConnectors(p.last.Run), Sink: asked[i].Sink}
+		req.Want = connectors.WantHighestOutput
+		found[i], _ = connectors.Inspect(within, m.SinkOf(asked[i]), req) // A destination that is down stops no job.
+	})
+	for i, t := range asked {
+		if err := p.env.checkNotAhead(ctx, p.last, found[i].HighestOutput, "start over with --fresh"); err != nil {
+			return fmt.Errorf("%s %s: %w", t.Kind(), t.Name(), err)
+		}
+	}
+	p.env.turnsOf(m.Name).hasCheckedBucket.Store(true)
+	return nil
 }
 
 // verify compares the destination of a table with its record.
@@ -101,6 +142,8 @@ func (p *mirrorPlanner) verify(ctx context.Context, t plan.MirrorTable, sink con
 
 // turns selects the tables of a mirror round-robin. It is safe for concurrent use.
 type turns struct {
+	hasCheckedBucket atomic.Bool // see checkBucketIsCurrent
+
 	mu      sync.Mutex
 	next    int
 	started bool

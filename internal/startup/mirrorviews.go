@@ -33,6 +33,9 @@ func (p *mirrorPlanner) decideViews(ctx context.Context, m *mirror.Mirror, listi
 		facts.Repaired[r.Source] = true
 	}
 	if p.unreachable[m.Name] == nil {
+		if err := p.checkBucketIsCurrent(ctx, m, facts.Earlier.Views); err != nil {
+			return nil, err
+		}
 		p.addLostDestinations(ctx, m, facts.Earlier.Views, facts.Replaced)
 		views := m.DecideViews(facts, listing)
 		return views, p.checkDestinations(ctx, facts, views)

@@ -61,7 +61,7 @@ func (c *sinkChecker) inspect(ctx context.Context, p *plan.Plan, n *plan.Node, r
 	}
 	found := facts.Identity
 	if err == nil && found.LastOutput != nil {
-		err = c.checkNotAhead(ctx, *found.LastOutput)
+		err = c.env.checkNotAhead(ctx, c.resumed, *found.LastOutput, "empty the destination and start over with --fresh")
 	}
 	record := req.Identity.Update(found)
 	// Later outputs raise the number, through the reports of their publishers.
@@ -86,18 +86,18 @@ func (c *sinkChecker) acceptsChange(p *plan.Plan, n *plan.Node) bool {
 
 // checkNotAhead fails if a destination has an output that the bucket does not know. The job would reuse
 // its number for other rows, and the sink would skip them.
-func (c *sinkChecker) checkNotAhead(ctx context.Context, last uint64) error {
-	if c.resumed == nil || last <= checkpoint.HighestOutput(c.resumed) {
+func (e *Env) checkNotAhead(ctx context.Context, resumed *pb.Manifest, last uint64, remedy string) error {
+	if resumed == nil || last <= checkpoint.HighestOutput(resumed) {
 		return nil
 	}
 	// Another process may be running the job, and have published since this one read the manifest.
-	current, _, err := c.env.Store.Find(ctx)
-	if err != nil || current.Run != c.resumed.Run || last <= checkpoint.HighestOutput(current) {
+	current, _, err := e.Store.Find(ctx)
+	if err != nil || current.Run != resumed.Run || last <= checkpoint.HighestOutput(current) {
 		return err
 	}
 	return base.WithKind(base.Invalid, fmt.Errorf("its destination has the rows of checkpoint %d, but the bucket "+
-		"ends at checkpoint %d, as if it had been restored from a copy: put back the newer bucket, or empty the "+
-		"destination and start over with --fresh", last, current.Epoch))
+		"ends at checkpoint %d, as if it had been restored from a copy: put back the newer bucket, or %s",
+		last, current.Epoch, remedy))
 }
 
 // record stores the outcome of the checks in the manifest, and reports whether that has changed it. An

@@ -133,5 +133,10 @@ sinks: {out: {from: in, postgres: {url: %q, table: b, create: true}}}`, db.URL)
 	w.Check(os.RemoveAll(w.Dir + "/bucket"))
 	w.Check(os.Rename(w.Dir+"/older", w.Dir+"/bucket"))
 	w.Expect("check", 2, "put back the newer bucket")
-	w.Expect("run --until-idle", 2, "put back the newer bucket")
+	w.Expect("run --until-idle", 2, "put back the newer bucket", "empty the destination and start over with --fresh")
+	db.Exec("truncate b")
+	w.Expect("run --until-idle --fresh", 0)
+	if n := db.Int("select count(*) from b"); n != 2 {
+		t.Errorf("the table has %d rows, want 2", n)
+	}
 }

@@ -22,6 +22,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors/option"
 	"github.com/sabot-stream/sabot/connectors/postgres"
 	"github.com/sabot-stream/sabot/internal/base/dryrun"
+	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/plan/mirror"
 	"github.com/sabot-stream/sabot/internal/sql/binder"
 	"github.com/sabot-stream/sabot/internal/sql/frontend"
@@ -106,7 +107,13 @@ func InPlace(ctx context.Context, url, job, name string) (*Survey, error) {
 	if err != nil {
 		return nil, err
 	}
-	return s, s.FindViews(ctx, job, name)
+	err = s.FindViews(ctx, job, name)
+	for _, v := range s.UsableViews() {
+		if v.needsSteps {
+			v.Problem = plan.NeedsStepsProblem
+		}
+	}
+	return s, err
 }
 
 // excluder returns what a mirror should not read of a table.

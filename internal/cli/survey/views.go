@@ -19,6 +19,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/parser"
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/plan/mirror"
+	"github.com/sabot-stream/sabot/internal/plan/namespace"
 	"github.com/sabot-stream/sabot/internal/planner"
 	"github.com/sabot-stream/sabot/internal/sql/binder"
 	"github.com/sabot-stream/sabot/internal/sql/sourcedb"
@@ -38,6 +39,8 @@ type View struct {
 	Relation connectors.TableName
 	Tables   []plan.Target // that it reads, at any depth
 	Key      []string      // the columns that the planner has proved unique; nil if it has found none
+
+	needsSteps bool // of the clock; see plan.Relation.ImplicitClock
 }
 
 // ownStatements counts the View.Statements that precede those for indexes.
@@ -241,7 +244,13 @@ func (t *trial) refusalsOf(ctx context.Context, r request.Request) (all []plan.R
 		schema, _, err := n.Impl.(connectors.Source).Describe(ctx, connectors.DescribeRequest{}) // of VALUES
 		return schema, err
 	}
-	_, err = planner.Compile(&outline, planner.Start{Earlier: &plan.Plan{}, Mirrors: mirrors, Describe: describe})
+	compiled, err := planner.Compile(&outline, planner.Start{Earlier: &plan.Plan{}, Mirrors: mirrors, Describe: describe})
+	if err == nil {
+		for _, v := range t.views {
+			r := compiled.Relation(plan.MaterializedRelation.ID(namespace.Key(v.Relation.Schema, v.Relation.Table)))
+			v.needsSteps = r != nil && r.ImplicitClock
+		}
+	}
 	mistakes, ok := errors.AsType[planner.ClientErrors](err)
 	if err != nil && !ok {
 		return nil, fmt.Errorf("compile the materialized views: %w", err)

@@ -69,6 +69,7 @@ func (s *source) catalog() (c catalog) {
 		c.databases = append(c.databases, roles["Database"]...)
 	}
 	c.everyMirror = s.describe("mirror", s.declaration(frontend, "MirrorFields").Body).options
+	c.everyMirror = append(c.everyMirror, s.describe("mirror", s.declaration(frontend, "MirrorViewFields").Body).options...)
 	c.mirrorChanges = s.describe("mirror", s.declaration(frontend, "MirrorChangeFields").Body).options
 	for _, o := range c.sinks {
 		if s.hasMethod("connectors/"+o.name, "Sink", "Mirroring") {

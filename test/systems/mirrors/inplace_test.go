@@ -2,6 +2,7 @@ package mirrors
 
 import (
 	"context"
+	"errors"
 	"flag"
 	"fmt"
 	"log/slog"
@@ -18,6 +19,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/testutil/runtest"
 	"github.com/sabot-stream/sabot/internal/testutil/servertest"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
+	"github.com/sabot-stream/sabot/objstore/mem"
 	"github.com/sabot-stream/sabot/run"
 )
 
@@ -267,6 +269,7 @@ func TestRefreshSaysWhyAViewIsSetAside(t *testing.T) {
 		{"select id, 100 / (id - 50) as cents from orders", "", "division by zero"},
 		{"select id, cents::bigint from orders", "", "alter table public.v alter column cents type bigint"},
 		{"select id, cents, size from orders", "", "alter table public.v add column size public.size"},
+		{"select id, length((now() - timestamptz '2020-01-01')::text) as cents from orders", "", "would change all the time"},
 		{good, "drop materialized view sabot_public.v", "has been dropped"},
 	} {
 		p.redefine("v", c.query, c.also)
@@ -281,6 +284,74 @@ func TestRefreshSaysWhyAViewIsSetAside(t *testing.T) {
 	}
 	p.redefine("v", "select id, cents::bigint, size from orders", "alter table v alter cents type bigint, add size size")
 	p.expectCurrent("v", running)
+}
+
+// None of these statements needs the privilege to write rows.
+func TestTableIsFilledAgainAfterAMigrationHasChangedItsRows(t *testing.T) {
+	tier.Integration(t)
+	t.Parallel()
+	const query = "select id, cents from orders"
+	p := newInPlace(t, sharedPostgres.Get(t), "create materialized view v as "+query)
+	t.Cleanup(p.from.DropSlots)
+	p.queries["v"] = query
+	p.background(run.Run)
+	p.expectCurrent("v", func() {})
+	for _, migration := range []string{
+		"truncate v",
+		"alter table v alter cents type int using 0",
+		"alter table v drop cents; alter table v add cents int",
+		"alter table v rename id to x; alter table v rename cents to id; alter table v rename x to cents",
+	} {
+		p.asOwner(migration)
+		p.expectCurrent("v", func() {})
+	}
+}
+
+// The numbers of an older bucket's outputs would make the sink skip them.
+func TestOlderBucketIsRefusedUntilTheJobStartsOver(t *testing.T) {
+	tier.Integration(t)
+	t.Parallel()
+	const query = "select customer, count(*) from orders group by 1"
+	p := newInPlace(t, sharedPostgres.Get(t), "create materialized view v as "+query)
+	t.Cleanup(p.from.DropSlots)
+	p.run()
+	backup := mem.New()
+	for object, err := range p.Bucket.List(t.Context(), "") {
+		body, _, getErr := p.Bucket.Get(t.Context(), object.Key)
+		if err := errors.Join(err, getErr, backup.Put(t.Context(), object.Key, body)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	for range 3 {
+		p.from.Exec("update orders set customer = customer % 5 + 1")
+		p.run()
+	}
+	p.Bucket = backup
+	p.from.Exec("delete from orders where customer = 2")
+	if err := p.tryRun(); err == nil || !strings.Contains(err.Error(), "start over with --fresh") {
+		t.Fatalf("the job has ended with %v", err)
+	}
+	p.Opt.Fresh = true
+	p.run()
+	if d := differsFromQuery(p.from, "v", query); d != "" {
+		t.Error(d)
+	}
+}
+
+func TestViewStaysIfItsRowsChangeAllTheTime(t *testing.T) {
+	tier.Integration(t)
+	t.Parallel()
+	db := sharedPostgres.Get(t).Database(t)
+	db.Exec(`create table t (id int primary key, at timestamptz); create schema s;
+		create materialized view s.ages as select id, now() - at as age from t;
+		create materialized view recent as select id from t where at > now() - interval '1 day'`)
+	found, err := survey.InPlace(t.Context(), db.URL, "meters", "shop")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if kept := found.UsableViews(); len(kept) != 1 || kept[0].Name != "public.recent" {
+		t.Errorf("the job would keep %d views, want only recent", len(kept))
+	}
 }
 
 func TestTableThatIsTakenBackStaysAsItIs(t *testing.T) {
@@ -318,7 +389,7 @@ func TestJobNeitherEmptiesNorBlocksATable(t *testing.T) {
 	t.Cleanup(p.from.DropSlots)
 	p.queries["v"] = query
 	migration := p.from.For(t)
-	p.sinkOptions = ", trust = array['app']" // for the trigger below
+	p.sinkOptions = ", trust = array['app']"                  // for the trigger below
 	migration.Exec("begin; update customers set city = city") // A new slot waits for open transactions.
 	p.background(run.Run)
 	tier.Wait(t, "the job to report the copy", func() bool {
