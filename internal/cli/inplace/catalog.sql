@@ -72,13 +72,11 @@ with recursive tables(id) as (
     where not has_schema_privilege(schema, 'usage')
   union select 3, owner, privilege, object from objects where not is_granted
 )
-select json_build_object('apply', apply, 'undo', undo, 'owner', owner::regrole::text) from (
-  select step, owner, format('grant %s on %s to %I', privilege, object, current_user),
-    format('revoke %s on %s from %I', privilege, object, current_user) from missing
+select json_build_object('apply', apply, 'owner', owner::regrole::text) from (
+  select step, owner, format('grant %s on %s to %I', privilege, object, current_user) from missing
   union all
-  select 4, relowner, format('alter publication %I add table %s', $4::text, id::regclass),
-    format('alter publication %I drop table %s', $4::text, id::regclass)
+  select 4, relowner, format('alter publication %I add table %s', $4::text, id::regclass)
   from tables join pg_class on oid = id where $4::text <> '' and id::regclass::text not in (
     select format('%I.%I', schemaname, tablename) from pg_publication_tables where pubname = $4::text)
-) c(step, owner, apply, undo) order by step, apply
+) c(step, owner, apply) order by step, apply
 {{- end}}

@@ -13,20 +13,20 @@ DO $$ BEGIN
   END IF;
 END $$;
 
+DO {{dollarQuoted (printf "BEGIN IF NOT sabot.is_without_job() THEN\n%sEND IF; END" .Revocations)}};
+
 -- The tables remain readable while this computes the views.
 CALL sabot.restore_views(job => {{literal .User}}, readable => ARRAY[
   {{- range $i, $v := .Readable}}{{if $i}}, {{end}}{{literal $v.Name}}{{end}}]::text[]);
-{{with .Revocations}}
-DO {{dollarQuoted (printf "BEGIN IF NOT sabot.is_without_job() THEN\n%sEND IF; END" .)}};
-{{end}}
+
 -- Without CASCADE, this fails if the application has put anything of its own into these schemas.
 DROP PROCEDURE sabot.refresh, sabot.fill, sabot.compute, sabot.run, sabot.revoke_defaults, sabot.copy_view,
   sabot.copy_readers, sabot.copy_grants, sabot.copy_properties, sabot.check_replacements, sabot.lock, sabot.exchange,
-  sabot.swap, sabot.restore_views;
+  sabot.swap, sabot.restore_views, sabot.record_access, sabot.revoke_access;
 DROP FUNCTION sabot.poll, sabot.is_without_job, sabot.tables, sabot.with_inputs, sabot.obstacle, sabot.text_of,
-  sabot.options_of, sabot.indexes_of, sabot.grants_of, sabot.create_like;
+  sabot.options_of, sabot.indexes_of, sabot.grants_of, sabot.create_like, sabot.access_of;
 DROP DOMAIN sabot.readable_table;
-DROP TABLE sabot.views, sabot.sabot_outputs, sabot.replacements;
+DROP TABLE sabot.views, sabot.sabot_outputs, sabot.replacements, sabot.access;
 DROP SEQUENCE sabot.requests;
 DROP SCHEMA IF EXISTS sabot{{range .Schemas}}, {{definitions . | identifier}}{{end}};
 COMMIT;

@@ -42,7 +42,8 @@ type Migration struct {
 	// Publication is the value of the mirror's option. It is empty if the job can publish the tables itself.
 	Publication string
 
-	preparation []change // in order
+	preparation        []change // in order
+	createsPublication bool
 }
 
 // View is a materialized view.
@@ -66,10 +67,10 @@ type View struct {
 	surveyed *survey.View
 }
 
-// change is a statement of up.sql, with the statement of down.sql that undoes it.
+// change is a statement of up.sql that prepares the database for the job's user.
 type change struct {
-	Apply, Undo string
-	Owner       string // of the object, quoted; may be empty
+	Apply string
+	Owner string // of the object, quoted; may be empty
 }
 
 // Up returns the text of up.sql.
@@ -98,12 +99,12 @@ func (m *Migration) Grants() (lines string) {
 	return lines
 }
 
-// Revocations returns the statements that undo Grants.
-func (m *Migration) Revocations() (lines string) {
-	for _, c := range slices.Backward(m.preparation) {
-		if c.Undo != "" {
-			lines += "  " + c.Undo + ";\n"
-		}
+// Revocations returns the statements that undo Grants. They name no table, because it may have been
+// renamed or dropped by then.
+func (m *Migration) Revocations() string {
+	lines := fmt.Sprintf("  call sabot.revoke_access(%s, %s);\n", literal(m.User), literal(m.Publication))
+	if m.createsPublication {
+		lines += "  drop publication if exists " + identifier(m.Publication) + ";\n"
 	}
 	return lines
 }

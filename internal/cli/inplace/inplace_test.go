@@ -43,14 +43,21 @@ func onEachVersion(t *testing.T, test func(s shop)) {
 	}
 }
 
-func newShop(t *testing.T, server *servertest.Postgres) shop {
+// newShop plans the migration, after app has run some further statements.
+func newShop(t *testing.T, server *servertest.Postgres, further ...string) shop {
 	s := shop{T: t, Database: server.Database(t), server: server}
 	s.Exec(`do $$ begin create user app; create user job replication; create user reader; create user clerk;
 		create user stranger; create user monitor in role pg_monitor; exception when duplicate_object then end $$`,
 		"alter database "+s.Database.Name+" owner to app")
 	schema, err := os.ReadFile("testdata/shop.sql")
 	s.must(err)
-	s.run("app", string(schema))
+	s.run("app", string(schema)+strings.Join(further, ";"))
+	s.plan()
+	return s
+}
+
+func (s *shop) plan() {
+	t := s.T
 	found, err := survey.InPlace(t.Context(), s.urlOf("job"), "shop", "shop")
 	s.must(err)
 	s.migration, err = Plan(t.Context(), s.urlOf("job"), "shop", found)
@@ -59,7 +66,6 @@ func newShop(t *testing.T, server *servertest.Postgres) shop {
 	s.must(err)
 	s.down, err = s.migration.Down()
 	s.must(err)
-	return s
 }
 
 func (s shop) must(err error) {
@@ -370,6 +376,32 @@ func TestDownAfterLaterMigrations(t *testing.T) {
 				"by_sum cities_city_idx totals_id"},
 		)
 	})
+}
+
+func TestDownAfterTheInputsHaveChanged(t *testing.T) {
+	const more = `create table doomed (id int primary key); create materialized view of_doomed as table doomed;
+		grant select on customers to job`
+	for _, c := range []struct{ name, publication, stillPublished string }{
+		{"new publication", "", ""},
+		{"earlier publication", "create publication sabot_shop for table customers", "clients"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			s := newShop(t, oldest.Get(t), more, c.publication)
+			s.run("app", s.up)
+			s.run("app", `alter table orders rename to purchases; alter table customers rename to clients;
+				create schema late; create table late.added (id int primary key);
+				grant usage on schema late to job; grant select on late.added, unread to job;
+				alter publication sabot_shop add table late.added;
+				drop table doomed cascade; create materialized view sabot_public.of_doomed as table late.added`)
+			s.run("app", s.down)
+			s.expect(
+				check{"app", "select relname from pg_class where has_table_privilege('job', oid, 'select') " +
+					"and relowner = 'app'::regrole order by 1", "cities clients unread"},
+				check{"app", "select has_schema_privilege('job', 'late', 'usage')", "f"},
+				check{"app", "select tablename from pg_publication_tables", c.stillPublished},
+			)
+		})
+	}
 }
 
 // Readers get all rows throughout, and pass while the migration waits for a long transaction.

@@ -361,6 +361,54 @@ begin
   insert into sabot.replacements values (view, copy);
 end $$;
 
+-- Returns the objects that the job's user may read or use by a grant, and the tables of its publication,
+-- each with the statement that undoes that. It omits what the current user cannot undo.
+create function sabot.access_of(job name, publication name, out class regclass, out id oid, out undo text)
+returns setof record language sql stable set search_path = pg_catalog, pg_temp as $$
+  select class, id, format('revoke %s on %s from %I', privilege, object, job) from (
+    select tableoid, oid, relowner, relacl, 'SELECT', oid::regclass::text from pg_class
+    union all select tableoid, oid, proowner, proacl, 'EXECUTE', 'routine ' || oid::regprocedure::text from pg_proc
+    union all select tableoid, oid, typowner, typacl, 'USAGE', 'type ' || oid::regtype::text from pg_type
+    union all select tableoid, oid, nspowner, nspacl, 'USAGE', format('schema %I', nspname) from pg_namespace
+    union all select tableoid, oid, datdba, datacl, 'TEMPORARY', format('database %I', datname) from pg_database
+      where datname = current_database()
+  ) o(class, id, owner, acl, privilege, object), aclexplode(acl)
+  where grantee = to_regrole(quote_ident(job)) and grantee <> owner and privilege_type = privilege
+    and not is_grantable and pg_has_role(owner, 'usage')
+  union
+  select r.tableoid, prrelid, format('alter publication %I drop table only %s', pubname, prrelid::regclass)
+  from pg_publication p join pg_publication_rel r on prpubid = p.oid
+  where pubname = publication and pg_has_role(pubowner, 'usage')
+$$;
+
+-- Adds the rows that sabot.access lacks.
+create procedure sabot.record_access(job name, publication name, is_earlier boolean)
+language sql set search_path = pg_catalog, pg_temp as $$
+  insert into sabot.access select *, is_earlier from sabot.access_of(job, publication) on conflict do nothing
+$$;
+
+-- Takes from the job's user what up.sql gave it, and what it has since been given for the inputs of
+-- the definitions. It keeps the rest, which may serve another purpose.
+create procedure sabot.revoke_access(job name, publication name)
+language plpgsql set search_path = pg_catalog, pg_temp as $$
+declare
+  inputs oid[] := array(select sabot.with_inputs(array(select name from sabot.tables()))::oid
+    union select prrelid from pg_publication p join pg_publication_rel on prpubid = p.oid where pubname = publication);
+  schemas oid[] := array(select relnamespace from pg_class where oid = any (inputs));
+  statement text;
+begin
+  for statement in
+    select undo from sabot.access_of(job, publication) held
+    where id not in (select unnest(array[name, definition]) from sabot.tables()) -- see sabot.restore_views
+      and coalesce(
+        (select not bool_or(is_earlier) from sabot.access a
+          where a.class = held.class and a.id = held.id or a.undo = held.undo),
+        id = any (inputs || schemas))
+  loop
+    execute statement;
+  end loop;
+end $$;
+
 -- Turns all tables back into materialized views with current rows. The job's user loses access to
 -- them, except for those that it could already read as views.
 create procedure sabot.restore_views(job name, readable text[])

@@ -141,13 +141,9 @@ func (m *Migration) prepare(ctx context.Context, db *pgx.Conn, s *survey.Survey)
 	}
 	changes, err := query[change](ctx, db, "preparation", ids, schemas, tables, m.Publication)
 	if s.CreatePublication != "" {
-		m.preparation = []change{{Apply: s.CreatePublication, Undo: "drop publication " + identifier(m.Publication)}}
+		m.createsPublication = true
+		m.preparation = []change{{Apply: s.CreatePublication}}
 	}
-	for _, c := range changes {
-		if s.CreatePublication != "" && strings.HasPrefix(c.Undo, "alter publication") {
-			c.Undo = "" // The table may have been dropped by then.
-		}
-		m.preparation = append(m.preparation, c)
-	}
+	m.preparation = append(m.preparation, changes...)
 	return err
 }

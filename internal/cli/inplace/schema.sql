@@ -20,6 +20,10 @@ create table sabot.sabot_outputs (
 -- This table has rows only while a migration replaces relations.
 create table sabot.replacements (original regclass primary key, replacement regclass not null);
 
+-- The rows of sabot.access_of before up.sql, and those that it has added. The ID still finds an
+-- object after a rename, and the statement after a restore.
+create table sabot.access (class regclass, id oid, undo text, is_earlier boolean not null, primary key (class, id));
+
 -- The job updates sabot.views whenever this sequence advances. If it were logged, advancing it could
 -- give the caller a transaction ID, which sabot.refresh would take for a write.
 create unlogged sequence sabot.requests;

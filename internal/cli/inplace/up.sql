@@ -9,9 +9,12 @@ SET LOCAL client_encoding = 'UTF8';
 {{template "schema.sql"}}
 {{template "migration.sql"}}
 ----------------------------------------------------------------------------------------------------
+
+CALL sabot.record_access({{literal .User}}, {{literal .Publication}}, is_earlier => true);
 {{with .Grants}}
 -- What the job's user needs in order to follow the tables that the views read.
 DO {{dollarQuoted (printf "BEGIN IF NOT sabot.is_without_job() THEN\n%sEND IF; END" .)}};
+CALL sabot.record_access({{literal $.User}}, {{literal $.Publication}}, is_earlier => false);
 {{end}}
 {{- range .Staying}}
 -- {{oneLine .Name}} stays a materialized view: {{oneLine .Problem}}
