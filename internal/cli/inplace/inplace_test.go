@@ -404,6 +404,35 @@ func TestDownAfterTheInputsHaveChanged(t *testing.T) {
 	}
 }
 
+// A role without grants can create temporary objects that depend on anything that it can name.
+func TestOnlyLastingObjectsPreventDown(t *testing.T) {
+	onEachVersion(t, func(s shop) {
+		before := s.dump()
+		s.run("app", s.up)
+		if got := answer(s.Context(), s.connect("stranger"), `
+			create temp table t (a sabot.views, b sabot.readable_table, c totals[], d dice,
+				e regclass default 'sabot.requests', f regnamespace default 'sabot_public');
+			create temp view v as select cents from totals, sabot.tables();
+			create function pg_temp.f(sabot.views) returns bigint return (select count(*) from cities);
+			create domain pg_temp.d as cities`); got != "" {
+			s.Fatal(got)
+		}
+		for _, c := range []struct{ change, undo string }{
+			{"create table mine (a sabot.views)", "drop table mine"},
+			{"create table mine (a totals)", "drop table mine"},
+			{"create table sabot_public.mine ()", "drop table sabot_public.mine"},
+			{"create view mine as table sabot.views", "drop view mine"},
+			{"create function sabot.mine() returns int return 1", "drop function sabot.mine"},
+		} {
+			s.run("app", c.change)
+			s.expect(check{"app", s.down, "ERROR mine"})
+			s.run("app", c.undo)
+		}
+		s.run("app", s.down)
+		s.expectDump(before)
+	})
+}
+
 // Readers get all rows throughout, and pass while the migration waits for a long transaction.
 func TestReadersContinue(t *testing.T) {
 	onEachVersion(t, func(s shop) {

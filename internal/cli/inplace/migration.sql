@@ -1,10 +1,53 @@
 -- The procedures that turn materialized views into tables, and back. Both directions first build a
 -- replacement for each relation while its readers continue, and then swap all of them at once.
 
--- Returns the reason why a relation cannot be replaced, or null.
-create function sabot.obstacle(relation regclass) returns text
+-- Returns the objects and columns that the server will drop at the end of some session. Any role can
+-- create one that depends on any relation or type, so these must not prevent the way back.
+create function sabot.temporary_objects(out class oid, out id oid, out part int) returns setof record
 language sql stable set search_path = pg_catalog, pg_temp as $$
-{{template "obstacle.sql"}}$$;
+  with recursive found(class, id, part) as (
+    select tableoid, oid, 0 from pg_namespace where nspname ~ '^pg_temp_'
+    union
+    select classid, objid, objsubid from found join pg_depend on refclassid = class and refobjid = id
+      where part in (0, refobjsubid)
+  )
+  table found union select classid, objid, objsubid from found join pg_depend on classid = class and objid = id
+    where part = 0
+$$;
+
+-- Fails if dropping some objects with CASCADE would drop another that RESTRICT protects, unless that
+-- is temporary.
+create procedure sabot.check_cascade(relations regclass[], routines regproc[] default '{}',
+  types regtype[] default '{}', schemas name[] default '{}')
+language plpgsql set search_path = pg_catalog, pg_temp as $$
+declare
+  r record;
+begin
+  for r in
+    with recursive dropped(class, id) as (
+      select 'pg_class'::regclass::oid, unnest(relations)::oid
+      union select 'pg_proc'::regclass, unnest(routines)
+      union select 'pg_type'::regclass, unnest(types)
+      union select tableoid, oid from pg_namespace where nspname = any (schemas)
+      union select classid, objid from dropped join pg_depend on refclassid = class and refobjid = id
+        where deptype <> 'n'
+    )
+    select pg_describe_object(classid, objid, objsubid) as dependent, pg_describe_object(class, id, 0) as object
+    from dropped join pg_depend on refclassid = class and refobjid = id
+    where (classid, objid) not in (table dropped)
+      and (classid, objid, objsubid) not in (select * from sabot.temporary_objects())
+  loop
+    raise dependent_objects_still_exist using
+      message = format('cannot drop %s, because %s depends on it', r.object, r.dependent),
+      hint = 'Nothing has changed. Remove that dependency, and run the migration again.';
+  end loop;
+end $$;
+
+-- Returns the reason why a relation cannot be replaced, or null. If it is then dropped, the temporary
+-- objects that depend on it go with it.
+create function sabot.obstacle(relation regclass, is_dropped boolean) returns text
+language sql stable set search_path = pg_catalog, pg_temp as $$
+{{template "obstacle.sql" true}}$$;
 
 -- Returns the text of a view's query, a function or a policy. The settings make it exact, and the
 -- same in each session.
@@ -237,7 +280,8 @@ create procedure sabot.check_replacements() language plpgsql set search_path = p
 declare
   r record;
 begin
-  for r in select original, reason from sabot.replacements, sabot.obstacle(original) reason where reason is not null
+  for r in select original, reason from sabot.replacements join pg_class on oid = replacement,
+    sabot.obstacle(original, is_dropped => relkind = 'm') reason where reason is not null
   loop
     raise dependent_objects_still_exist using message = format('cannot replace %s: %s', r.original, r.reason),
       hint = 'Remove that obstacle for the duration of this migration.';
@@ -253,7 +297,8 @@ declare
   copies regnamespace[] := array(select distinct relnamespace from pg_class where oid = any (replacements)
     and relnamespace::regnamespace::text ~ '^"sabot copy \d+"$');
   dependents pg_depend[] := array(select d from pg_depend d where refclassid = 'pg_class'::regclass
-    and refobjid = any (originals));
+    and refobjid = any (originals) and not ((classid, objid, objsubid) in (select * from sabot.temporary_objects())
+      and refobjid in (select original from sabot.replacements join pg_class on oid = replacement and relkind = 'm')));
   views regclass[];
   policies oid[] := array(select objid from unnest(dependents) where classid = 'pg_policy'::regclass);
   secured regclass[] := array(select polrelid from pg_policy where oid = any (policies));
@@ -290,10 +335,11 @@ begin
       execute format('alter table %s replica identity full', r.name);
     end if;
   end loop;
+  call sabot.check_cascade(originals);
   for r in select relkind, string_agg(oid::regclass::text, ', ') as names from pg_class where oid = any (originals)
     group by relkind order by relkind
   loop
-    execute format('drop %s %s', case r.relkind when 'm' then 'materialized view' else 'table' end, r.names);
+    execute format('drop %s %s cascade', case r.relkind when 'm' then 'materialized view' else 'table' end, r.names);
   end loop;
   if copies <> '{}' then
     execute format('drop schema %s', array_to_string(copies, ', '));

@@ -18,6 +18,9 @@
       and not exists (select from pg_constraint k
         where d.classid = k.tableoid and d.objid = k.oid and conrelid = c.oid and contype in ('c', 'n'))
       and pg_has_role(c.relowner, movable.owner, 'usage') is not true
+{{- if .}}
+      and not (is_dropped and (d.classid, d.objid, d.objsubid) in (select * from sabot.temporary_objects()))
+{{- end}}
     union all select 'it belongs to an extension' from pg_depend
       where classid = c.tableoid and objid = c.oid and deptype in ('e', 'x')
     union all select 'it has a security label' from pg_seclabel where classoid = c.tableoid and objoid = c.oid
