@@ -278,7 +278,7 @@ func TestRefresh(t *testing.T) {
 			{"current", "now() - interval '1 hour'", "'FF/0'", later, "has not brought"},
 			{"current", later, "'0/1'", later, "has not brought"},
 			{"set aside", "null", "null", "now() - interval '1 hour'", `has not brought`},
-			{"set aside", "null", "null", now, "has set it aside: why"},
+			{"set aside", "null", "null", now, "has set it aside: ask its owner app for the reason"},
 		} {
 			s.run("job", "delete from sabot.views")
 			row := fmt.Sprintf("'%s', 'why', %s, %s, %s", c.state, c.asOf, c.lsn, c.checked)
@@ -291,6 +291,11 @@ func TestRefresh(t *testing.T) {
 				s.Errorf("with the row %s: got %q, want %q", row, got, c.want)
 			}
 		}
+		got := answerWith("'set aside', 'why', null, null, "+now, s.connect("app"), call)
+		if !strings.Contains(got, "has set it aside: why") {
+			s.Errorf("the owner gets %q, want the reason", got)
+		}
+		s.expect(check{"clerk", "select state, reason is null from sabot.poll('totals', false)", "set aside t"})
 		for _, sql := range []string{"begin; " + call, call} {
 			if got := answerWith("'current', null, "+now+", "+lsn+", "+now, clerk, sql); got != "" {
 				s.Errorf("%s: %s", sql, got)

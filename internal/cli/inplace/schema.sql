@@ -122,13 +122,14 @@ end $$;
 -- of the arguments, so a value of this type proves that the caller may read the table.
 create domain sabot.readable_table as regclass check (pg_catalog.has_any_column_privilege(value, 'select'));
 
--- Returns a table's row of sabot.views, and optionally asks the job to update it.
+-- Returns a table's row of sabot.views without the reason, and optionally asks the job to update it.
 create function sabot.poll(view sabot.readable_table, asks boolean) returns sabot.views
 language plpgsql strict security definer set search_path = pg_catalog, pg_temp as $$
 declare
   progress sabot.views;
 begin
   select * into progress from sabot.views where name = view;
+  progress.reason := null;
   if asks and (found or exists (select from sabot.tables() where name = view)) then
     perform nextval('sabot.requests');
   end if;
@@ -179,8 +180,15 @@ begin
     progress := sabot.poll(view, asks);
     exit when progress.lsn >= needed and progress.current_as_of >= began;
     if progress.state = 'set aside' and progress.checked_at >= began then
+      -- The reason can quote a value from a table that the caller must not read.
+      if has_column_privilege('sabot.views', 'reason', 'select')
+        and has_column_privilege('sabot.views', 'name', 'select') then
+        progress.reason := (select reason from sabot.views where name = view);
+      end if;
       raise object_not_in_prerequisite_state using
-        message = format('cannot refresh %s, because the job has set it aside: %s', view, progress.reason);
+        message = format('cannot refresh %s, because the job has set it aside: %s', view, coalesce(progress.reason,
+          (select format('ask its owner %s for the reason in sabot.views', relowner::regrole)
+            from pg_class where oid = view)));
     elsif clock_timestamp() - began >= timeout then
       raise query_canceled using message = format('the job has not brought %s up to date within %s', view, timeout),
         detail = coalesce('Its state was "' || progress.state || '" at ' || progress.checked_at || '.',
