@@ -176,6 +176,25 @@ func TestWhichViewsStay(t *testing.T) {
 	}
 }
 
+func TestReasonNamesAnOperatorOfAnExtension(t *testing.T) {
+	s := newShop(t, oldest.Get(t), "create extension ltree; create table nodes (id int primary key, path ltree)",
+		"create view found as select id from nodes where path = 'a.b'; create materialized view paths as table found")
+	const want = "it uses the operator public.=, which"
+	if got := s.problemOf("public.paths"); !strings.Contains(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+// problemOf returns the reason why a view stays, or "" if it is kept.
+func (s shop) problemOf(name string) string {
+	for _, v := range s.migration.Staying {
+		if v.Name == name {
+			return v.Problem
+		}
+	}
+	return ""
+}
+
 // describeTotals prints all that must survive of the relation totals, except for its privileges.
 const describeTotals = `select c.relowner, c.reloptions, t.reloptions, obj_description(c.oid), array(
 		select (attname, atttypid, atttypmod, attcollation, attnotnull, attstattarget, attstorage, attoptions,

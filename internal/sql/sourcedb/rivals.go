@@ -43,11 +43,16 @@ func (s scope) checkCalls(d plan.MirrorDefinition, tree parser.Statement) error 
 	return nil
 }
 
+const operatorCharacters = "+-*/<>=~!@#%^&|`?"
+
 // unlistedCall returns the first name of a function or an operator that is neither built in nor listed.
 func (s scope) unlistedCall(written []parser.FunctionName) string {
 	for _, name := range written {
 		isListed := func(d plan.MirrorDefinition) bool { return d.Schema == name.Schema && d.Name == name.Name }
 		if name.Schema != "" && name.Schema != "pg_catalog" && !slices.ContainsFunc(s.mirror.Definitions, isListed) {
+			if strings.Trim(name.Name, operatorCharacters) == "" {
+				return "the operator " + name.Schema + "." + name.Name
+			}
 			return name.Schema + "." + name.Name
 		}
 	}
