@@ -96,3 +96,60 @@ func (d Database) Settings(ctx context.Context) (connectors.Settings, []string, 
 	defer release(db)
 	return ownSettingsOf(db).unusual(), pathOf(db).schemas, nil
 }
+
+// OtherSetting is one of the valueSettings that a role's sessions do not share with those of the job's user.
+type OtherSetting struct {
+	Role, Name string
+	Value      string // empty if the role has the server's default, which the job's user overrides
+	Remedy     string // the statement that gives the job's user the same value
+}
+
+// otherSettingsQuery returns the settings in $1 for which the owner of a materialized view has another entry in
+// pg_db_role_setting than the session's user. A role's entry wins over a database's.
+const otherSettingsQuery = `
+with entries as (
+	select r.oid as role, lower(option_name) as name, option_value as value, setrole, setdatabase
+	from pg_roles r, pg_db_role_setting, pg_options_to_table(setconfig)
+	where setrole in (0, r.oid)
+		and setdatabase in (0, (select oid from pg_database where datname = current_database()))
+), chosen as (
+	select distinct on (role, name) * from entries order by role, name, setrole desc, setdatabase desc
+)
+select pg_get_userbyid(owner)::text, n.name, coalesce(theirs.value, ''),
+	format('alter role %I ', session_user) || case
+		when theirs.value is not null
+			then format('in database %I set %s = %L', current_database(), n.name, theirs.value)
+		when ours.setdatabase = 0 then 'reset ' || n.name
+		else format('in database %I reset %s', current_database(), n.name) end
+from (select distinct relowner from pg_class where relkind = 'm') o(owner) cross join unnest($1::text[]) n(name)
+left join chosen theirs on theirs.role = owner and theirs.name = n.name
+left join chosen ours on ours.role = to_regrole(quote_ident(session_user)) and ours.name = n.name
+where theirs.value is distinct from ours.value order by 1, 2`
+
+// OwnersSettings returns the settings with which the owners of materialized views may compute other values
+// than a job. It cannot know what their clients set for a session.
+func (d Database) OwnersSettings(ctx context.Context) ([]OtherSetting, error) {
+	server := d.source(connectors.MirroredTable{}).database()
+	server.readsSettings = true
+	db, err := server.connect(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer release(db)
+	rows, _ := db.Query(ctx, otherSettingsQuery, slices.Collect(maps.Keys(valueSettings))) // Rows carries the error.
+	all, err := pgx.CollectRows(rows, pgx.RowToStructByPos[OtherSetting])
+	if err != nil {
+		return nil, fmt.Errorf("look up the settings of the views' owners: %w", err)
+	}
+	own := ownSettingsOf(db)
+	return slices.DeleteFunc(all, func(s OtherSetting) bool { return meanTheSame(s.Name, s.Value, own[s.Name]) }), nil
+}
+
+// meanTheSame reports whether two values of one of the valueSettings certainly have the same effect.
+func meanTheSame(name, a, b string) bool {
+	usual := valueSettings[name]
+	if name == "timezone" {
+		usual = []string{"UTC", "Etc/UTC"}
+	}
+	return strings.EqualFold(a, b) || slices.Contains(usual, a) && slices.Contains(usual, b)
+}

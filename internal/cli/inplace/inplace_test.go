@@ -185,6 +185,53 @@ func TestReasonNamesAnOperatorOfAnExtension(t *testing.T) {
 	}
 }
 
+// A view stays until the job's user has the settings with which the owner refreshes it.
+func TestSettingsOfTheOwner(t *testing.T) {
+	const views = `create table events (id int primary key, at timestamptz, span interval);
+		create materialized view days as select at::date from events;
+		create view plain as select at::date from events; create materialized view through as table plain;
+		create materialized view spans as select span::text from events;
+		create materialized view instants as select at from events`
+	const inDatabase = "in database %[1]s set "
+	for _, c := range []struct{ name, settings, staying, afterRemedy string }{
+		{"the owner's zone", "alter role app " + inDatabase + "timezone = 'Asia/Tokyo'", "days through", ""},
+		{"the job's zone", "alter role job " + inDatabase + "timezone = 'Asia/Tokyo'", "days through", ""},
+		{"the database's zone", "alter database %[1]s set timezone = 'Asia/Tokyo'", "", ""},
+		{"the job overrides the database", "alter database %[1]s set timezone = 'Asia/Tokyo'; " +
+			"alter role job " + inDatabase + "timezone = 'UTC'", "days through", ""},
+		{"owners disagree", "alter role app " + inDatabase + "timezone = 'Asia/Tokyo'; " +
+			"alter table days owner to clerk; grant select on events to clerk", "through", "days"},
+		{"equal in effect", "alter role app " + inDatabase + "extra_float_digits = 3", "", ""},
+		{"a style that the job lacks", "alter role app " + inDatabase + "intervalstyle = iso_8601",
+			"days through spans instants", "spans"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			s := newShop(t, oldest.Get(t), views)
+			s.Exec(fmt.Sprintf(c.settings, s.Database.Name))
+			expectStaying := func(want string) (remedy string) {
+				s.plan()
+				var got []string
+				for _, name := range []string{"days", "through", "spans", "instants"} {
+					if problem := s.problemOf("public." + name); problem != "" {
+						got = append(got, name)
+						_, remedy, _ = strings.Cut(problem, "run as the job's user: ")
+					}
+				}
+				if strings.Join(got, " ") != want {
+					t.Fatalf("%q stay, want %q", got, want)
+				}
+				return remedy
+			}
+			if remedy := expectStaying(c.staying); c.staying != "" {
+				s.run("job", remedy)
+				expectStaying(c.afterRemedy)
+				const settings = "select current_setting('timezone'), current_setting('intervalstyle')"
+				s.expect(check{"job", settings, s.try("app", settings)})
+			}
+		})
+	}
+}
+
 // problemOf returns the reason why a view stays, or "" if it is kept.
 func (s shop) problemOf(name string) string {
 	for _, v := range s.migration.Staying {

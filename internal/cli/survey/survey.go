@@ -99,6 +99,7 @@ func Database(ctx context.Context, url, job, name string) (*Survey, error) {
 
 // InPlace is like Database followed by FindViews, for a job that keeps the database's own views. It
 // excludes no secrets, because such a job reads only the columns that these views already show or use.
+// It refuses a view to which the job might give other rows than a REFRESH by the owner.
 func InPlace(ctx context.Context, url, job, name string) (*Survey, error) {
 	if scheme, _, _ := strings.Cut(url, "://"); servers[scheme].Connector != "postgres" {
 		return nil, errors.New("--in-place needs a URL such as postgres://USER@HOST/DATABASE")
@@ -107,13 +108,23 @@ func InPlace(ctx context.Context, url, job, name string) (*Survey, error) {
 	if err != nil {
 		return nil, err
 	}
-	err = s.FindViews(ctx, job, name)
+	_, db, err := open(url)
+	if err != nil {
+		return nil, err
+	}
+	others, err := db.(postgres.Database).OwnersSettings(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if err := s.FindViews(ctx, job, name); err != nil {
+		return nil, err
+	}
 	for _, v := range s.UsableViews() {
 		if v.needsSteps {
 			v.Problem = plan.NeedsStepsProblem
 		}
 	}
-	return s, err
+	return s, s.refuseOtherSettings(ctx, job, name, others)
 }
 
 // excluder returns what a mirror should not read of a table.

@@ -40,6 +40,7 @@ type View struct {
 	Tables   []plan.Target // that it reads, at any depth
 	Key      []string      // the columns that the planner has proved unique; nil if it has found none
 
+	owner      string
 	needsSteps bool // of the clock; see plan.Relation.ImplicitClock
 }
 
@@ -97,6 +98,34 @@ func (s *Survey) FindViews(ctx context.Context, job, name string) error {
 		hasRefused, err = t.compile(ctx, s.UsableViews())
 	}
 	return err
+}
+
+// refuseOtherSettings gives a Problem to the views that may depend on a setting in which their owner differs
+// from the job's user. A migration cannot adapt that user, because only the user and administrators may alter it.
+func (s *Survey) refuseOtherSettings(ctx context.Context, job, name string, others []postgres.OtherSetting) error {
+	if len(others) == 0 {
+		return nil
+	}
+	// In a time zone that it does not know, a job refuses the views that may depend on the zone.
+	zoneless := Survey{Exclude: s.Exclude, Defaults: s.Defaults, listed: s.listed, definitions: s.definitions}
+	zoneless.TimeZone = "Unknown/Zone"
+	if err := zoneless.FindViews(ctx, job, name); err != nil {
+		return err
+	}
+	for i, v := range s.Views {
+		var names, remedies []string
+		for _, other := range others {
+			if other.Role == v.owner && (other.Name != "timezone" || zoneless.Views[i].Problem != "") {
+				names, remedies = append(names, other.Name), append(remedies, other.Remedy)
+			}
+		}
+		if v.Problem == "" && names != nil {
+			v.Problem = OneLine(fmt.Sprintf("its owner %s and the job's user differ in %s, so the job could compute "+
+				"other rows than REFRESH: to give the job the owner's settings, run as the job's user: %s",
+				v.owner, strings.Join(names, " and "), strings.Join(remedies, "; ")))
+		}
+	}
+	return nil
 }
 
 // trial is a job that is compiled, but never started.
@@ -172,7 +201,7 @@ func (t *trial) add(d plan.MirrorDefinition) {
 func (t *trial) viewOf(d plan.MirrorDefinition) *View {
 	schema := strfunc.QuoteIdentifier(d.Schema)
 	name := schema + "." + strfunc.QuoteIdentifier(d.Name)
-	v := &View{Name: OneLine(name), Problem: d.Problem}
+	v := &View{Name: OneLine(name), Problem: d.Problem, owner: d.Owner}
 	v.Relation = connectors.TableName{Schema: d.Schema, Table: d.Name}
 	create := fmt.Sprintf("CREATE MATERIALIZED VIEW %[1]s AS\n%s", name, d.SQL)
 	v.Statements = []string{"CREATE SCHEMA IF NOT EXISTS " + schema, create}
