@@ -51,3 +51,27 @@ func TestInitInPlace(t *testing.T) {
 	says(t, 0, []string{"rm", "shop", "--yes"})
 	execute("shop/down.sql")
 }
+
+// PostgreSQL refuses to alter the column while the definition uses it.
+func TestInPlaceRemedyForAnArrayOfTwoDimensions(t *testing.T) {
+	db := servertest.StartLatestPostgres(t).Database(t)
+	t.Cleanup(db.DropSlots)
+	db.Exec("create table t (id int primary key, x int[]); insert into t values (1, '{{1},{2}}')",
+		"create materialized view v as table t")
+	t.Setenv("PGURL", db.URL)
+	t.Chdir(t.TempDir())
+	says(t, 0, []string{"init", "shop", "--from", db.URL, "--in-place"})
+	up, err := os.ReadFile("shop/up.sql")
+	if err != nil {
+		t.Fatal(err)
+	}
+	db.Exec(string(up), "insert into t values (2, '{{3},{4}}')")
+	run := []string{"run", "shop/job.sql", "--until-idle"}
+	printed := says(t, 2, run, "drop them first and create them again")
+	db.Transact("drop materialized view sabot_public.v; " + regexp.MustCompile(`alter table [^(]*`).FindString(printed) +
+		"; create materialized view sabot_public.v as table t with no data")
+	says(t, 0, run)
+	if got := db.Rows("select x[2][1] from v order by id"); !slices.Equal(got, []string{"2", "4"}) {
+		t.Errorf("the table has %q, want the values 2 and 4", got)
+	}
+}

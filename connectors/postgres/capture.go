@@ -263,8 +263,8 @@ func (t *capture) mirrorRemedy(c int) string {
 	if wider == "" {
 		return remedy
 	}
-	return fmt.Sprintf("%s, or run: alter table %s alter %s type %s", remedy, t.catalog.table.display(),
-		quoteIfNeeded(name), wider)
+	return fmt.Sprintf("%s, or run: alter table %s alter %s type %s (if views use the column, drop them first and "+
+		"create them again, all in one transaction)", remedy, t.catalog.table.display(), quoteIfNeeded(name), wider)
 }
 
 // reject records a row as a bad record.
