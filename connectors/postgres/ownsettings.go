@@ -151,5 +151,5 @@ func meanTheSame(name, a, b string) bool {
 	if name == "timezone" {
 		usual = []string{"UTC", "Etc/UTC"}
 	}
-	return strings.EqualFold(a, b) || slices.Contains(usual, a) && slices.Contains(usual, b)
+	return strings.EqualFold(a, b) || (slices.Contains(usual, a) && slices.Contains(usual, b))
 }
