@@ -15,12 +15,13 @@ import (
 	"github.com/sabot-stream/sabot/view"
 )
 
-// No command of a job prints the value of a variable, and the manifest has none in its texts for people.
+// No command of a job prints the value of a variable, and the manifest has none in its texts for people. Only
+// the name of a database may show, because jobs and mirrors are named after it.
 func TestCommandsShowNoExpandedVariable(t *testing.T) {
 	tier.Integration(t)
 	dir := t.TempDir()
 	t.Setenv("PAYROLL_KEY", "tiger42")
-	t.Setenv("PAYROLL_DB", "postgres://tiger43:tiger%2044@127.0.0.1:1/tiger45?sslmode=tiger46")
+	t.Setenv("PAYROLL_DB", "postgres://tiger43:tiger%2044@127.0.0.1:1/payroll_2027?sslmode=tiger46")
 	t.Setenv("PAYROLL_DIR", filepath.Join(dir, "tiger47"))
 	if err := os.MkdirAll(filepath.Join(dir, "tiger47", "in"), 0o700); err != nil {
 		t.Fatal(err)
