@@ -261,6 +261,7 @@ func TestMirrorRemedies(t *testing.T) {
 			if !ok || !strings.Contains(others, "exclude") {
 				t.Fatalf("the remedy is %q", r.bad[0].Remedy)
 			}
+			sql, _, _ = strings.Cut(sql, " (if views use the column")
 			m.Exec(sql)
 			r.Position = r.Source.Resnapshot(r.Position) // the engine has set the table aside
 			m.expect()

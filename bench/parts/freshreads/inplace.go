@@ -24,7 +24,7 @@ import (
 type InPlace struct {
 	Postgres string        `required:"" help:"URL of an idle PostgreSQL server on this machine, with wal_level = logical. It gets a temporary database." placeholder:"URL"`
 	Orders   int           `default:"5000000" help:"Number of orders. There are a tenth as many customers."`
-	Period   time.Duration `default:"1m" help:"Duration of each measurement."`
+	Period   time.Duration `default:"30s" help:"Duration of each measurement."`
 	JSON     bool          `help:"Print the figures as JSON."`
 }
 
