@@ -155,8 +155,9 @@ func TestNewCopiesOfViewsWriteOnlyChangedRows(t *testing.T) {
 		},
 	} {
 		copyAgain()
-		if !slices.Equal(versions(r.from, "live", names), before) {
-			t.Fatalf("%s has written rows", cause)
+		if after := versions(r.from, "live", names); !slices.Equal(after, before) {
+			written := slices.DeleteFunc(after, func(row string) bool { return slices.Contains(before, row) })
+			t.Fatalf("%s has written these rows: %q", cause, written)
 		}
 	}
 	r.from.Exec("delete from live.repeated where size = 'small'; update live.grouped set n = 0 where city is null")

@@ -58,7 +58,7 @@ func newInPlace(t *testing.T, server *servertest.Postgres, setup string) *inPlac
 	p.define(t, func() string {
 		return fmt.Sprintf(`create mirror shop from (%s, publication = '%s')
 			to (connector = 'postgres', url = '%s', table = 'public.{table}' %s)
-			with (views = array['sabot_public.*']);`, p.source(), migration.Publication, p.url, p.sinkOptions)
+			with (views = array['sabot_public.*'] %s);`, p.source(), migration.Publication, p.url, p.sinkOptions, p.options)
 	})
 	return p
 }
