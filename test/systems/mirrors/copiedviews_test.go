@@ -140,7 +140,8 @@ func TestViewsAreCopiedWithTheirKeys(t *testing.T) {
 
 func TestNewCopiesOfViewsWriteOnlyChangedRows(t *testing.T) {
 	r := newViewsRig(t, createShapes("wanted"))
-	names := slices.Sorted(maps.Keys(shapes))
+	// A view that reads no table waits for no copy, so a new run may publish its rows in several steps.
+	names := slices.DeleteFunc(slices.Sorted(maps.Keys(shapes)), func(name string) bool { return name == "constant" })
 	r.run()
 	before := versions(r.from, "live", names)
 	for cause, copyAgain := range map[string]func(){
