@@ -96,6 +96,10 @@ func (c *compiler) copyView(r *relation) error {
 	if err != nil {
 		return err
 	}
+	described, err := sourcedb.Describe(c.listings().MirrorOf(r.copies.mirror), r.copies.Schema, r.copies.Table)
+	if err == nil && len(described.Tables) == 0 {
+		return errors.New(plan.NoTableProblem)
+	}
 	if q.traits.ImplicitClock && r.copies.HandedOver {
 		return errors.New(plan.NeedsStepsProblem)
 	}

@@ -82,6 +82,10 @@ type ZoneUse struct {
 // ImplicitClockStep is the option clock of a client view that needs one, and has none.
 const ImplicitClockStep = time.Minute
 
+// NoTableProblem says why a mirror does not copy a view of constants. No copy of a table would hold back its first
+// rows, so its destination would be incomplete for a moment.
+const NoTableProblem = "it reads no table, so there are no changes to follow: leave it as a view"
+
 // NeedsStepsProblem says why a view that needs such a clock cannot be handed over. A refresh would miss the rows
 // that are newer than the last step, and each step would rewrite the table.
 const NeedsStepsProblem = "its rows would change all the time, as with now() - placed: select the time itself, " +

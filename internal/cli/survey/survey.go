@@ -122,6 +122,8 @@ func InPlace(ctx context.Context, url, job, name string) (*Survey, error) {
 	for _, v := range s.UsableViews() {
 		if v.needsSteps {
 			v.Problem = plan.NeedsStepsProblem
+		} else if len(v.Tables) == 0 {
+			v.Problem = plan.NoTableProblem
 		}
 	}
 	return s, s.refuseOtherSettings(ctx, job, name, others)

@@ -34,7 +34,7 @@ var shapes = map[string]struct{ query, uniqueIndex, key string }{
 	"total":    {"select sum(cents) as cents from orders", "", "_row_id"},
 	"repeated": {"select size, weight, code, tags, note from orders o join customers c on c.id = o.customer", "", "_row_id"},
 	"empty":    {"select id from orders where cents < -1e6", "", "id"},
-	"constant": {"select 1 as one union all select 1", "", "_row_id"},
+	"constant": {"select 1 as one from customers where id < 3", "", "_row_id"},
 	// A unique index accepts any number of nulls.
 	"unmatched": {"select o.id, c.city from customers c left join orders o on o.customer = c.id and o.id < 4", "id", "_row_id"},
 }
@@ -140,8 +140,7 @@ func TestViewsAreCopiedWithTheirKeys(t *testing.T) {
 
 func TestNewCopiesOfViewsWriteOnlyChangedRows(t *testing.T) {
 	r := newViewsRig(t, createShapes("wanted"))
-	// A view that reads no table waits for no copy, so a new run may publish its rows in several steps.
-	names := slices.DeleteFunc(slices.Sorted(maps.Keys(shapes)), func(name string) bool { return name == "constant" })
+	names := slices.Sorted(maps.Keys(shapes))
 	r.run()
 	before := versions(r.from, "live", names)
 	for cause, copyAgain := range map[string]func(){

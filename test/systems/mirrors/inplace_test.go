@@ -270,6 +270,7 @@ func TestRefreshSaysWhyAViewIsSetAside(t *testing.T) {
 		{"select id, cents::bigint from orders", "", "alter table public.v alter column cents type bigint"},
 		{"select id, cents, size from orders", "", "alter table public.v add column size public.size"},
 		{"select id, length((now() - timestamptz '2020-01-01')::text) as cents from orders", "", "would change all the time"},
+		{"select 1 as id, 2 as cents", "", "reads no table"},
 		{good, "drop materialized view sabot_public.v", "has been dropped"},
 	} {
 		p.redefine("v", c.query, c.also)

@@ -33,7 +33,7 @@ func TestVerifyFindsAndRepairsCopiedViews(t *testing.T) {
 	r.exec("create view wanted.stacked as select sum(n) as n from live.grouped")
 	r.start()
 	const exact = "clock days empty grouped indexed plain repeated stacked total unmatched constant"
-	r.verifies(exact, 0, "shop.wanted.repeated: equal, 54 rows", "11 tables: 10 equal, 1 skipped")
+	r.verifies(exact, 0, "shop.wanted.repeated: equal, 54 rows", "11 tables: 11 equal")
 
 	r.exec("update live.grouped set n = 0 where size is null",
 		"insert into live.grouped select * from live.grouped where city is null",
