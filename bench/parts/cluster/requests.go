@@ -63,7 +63,10 @@ func (b *Bench) requestsOf(ctx context.Context, l load) error {
 	if err := c.waitSteady(ctx, l.params == nil); err != nil {
 		return err
 	}
-	if _, err := w.until(ctx, "a checkpoint", func(*pb.Manifest) bool { return true }); err != nil {
+	// The coordinator commits its first advice on the number of workers once it has measured the load. For an
+	// idle job, that one commit would count as hundreds an hour.
+	isSteady := func(m *pb.Manifest) bool { return l.params != nil || m.Advice != nil }
+	if _, err := w.until(ctx, "a steady checkpoint", isSteady); err != nil {
 		return err
 	}
 	period := 30 * time.Second

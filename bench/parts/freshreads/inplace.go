@@ -171,10 +171,16 @@ func (b *inPlaceRun) measureCosts(ctx context.Context, plain []float64, refresh 
 	vacuum, err := b.shop.measureStatements(ctx, "VACUUM ANALYZE totals")
 	for i, fraction := range changedPerMinute {
 		costs[i] += vacuum*fraction*float64(b.Orders)/(vacuumFraction*rows) - plain[i]
+		costs[i] = max(0, costs[i]) // In a short run, the difference of two measurements may be mere noise.
 		err = errors.Join(err, b.print(fmt.Sprintf("%g %% changed each minute", 100*fraction), "s/min", costs[i]))
 	}
 	slope := (costs[2] - costs[1]) / (changedPerMinute[2] - changedPerMinute[1])
-	return errors.Join(err, b.print("break-even, extrapolated", "%/min", 100*(changedPerMinute[1]+(refresh-costs[1])/slope)))
+	if slope <= 0 { // The run was too short to show how the cost grows.
+		return err
+	}
+	// For a small table, REFRESH costs less than a job that gets no changes at all.
+	breakEven := max(0, changedPerMinute[1]+(refresh-costs[1])/slope)
+	return errors.Join(err, b.print("break-even, extrapolated", "%/min", 100*breakEven))
 }
 
 // measureLatencies times the way of a commit into the table, first without a refresh, and then with one.
