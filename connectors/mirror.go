@@ -64,8 +64,7 @@ type TablesRequest struct {
 	// First means that the run has read nothing yet. Tables then also checks the setup of the server, as
 	// Describe does without DescribeRequest.Known.
 	First bool
-	// OnDemand is as in MirroredTable. While no table is read, the engine removes the resources of such a
-	// mirror, so Tables must fail if a reader could not create them again.
+	// OnDemand is as in MirroredTable.
 	OnDemand bool
 }
 

@@ -109,11 +109,11 @@ func (s Source) checkFirstStart(ctx context.Context, db *pgx.Conn, c *catalog, s
 	if free < 1 && !lost && !(exists && s.ChangesOnly) {
 		f.add("", "%v", errNoFreeSlot)
 	}
-	if lost && !s.Create {
+	if lost && !s.createsSlot() {
 		f.add(dropSlot(slot)+";\n"+createSlot(slot, hasFailoverSlots(c.Server, c.Standby)),
 			"replication slot %s has lost its log", slot)
 	}
-	if !exists && s.Create {
+	if !exists && s.createsSlot() {
 		dryrun.Note(ctx, "replication slot %s does not exist, so the job will create it", slot)
 	}
 	return f.err(" as an administrator")

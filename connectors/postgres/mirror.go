@@ -22,9 +22,9 @@ type Database struct {
 	RDSIAM            bool // as in Sink
 	// Publication defaults to "sabot_JOB_MIRROR_INSTANCE". Slot is as in Source.
 	Publication, Slot string
-	// Create creates the publication and the slot, and publishes each table. If the publication has
-	// its default name, the job also removes the tables that it no longer mirrors, or that lose
-	// their key.
+	// Create creates the publication, and publishes each table. If the publication has its default
+	// name, the job also removes the tables that it no longer mirrors, or that lose their key. The
+	// slot does not depend on Create: a mirror creates it, and drops it while it reads no table.
 	Create bool
 	// Trust is as in Source.
 	Trust []string
@@ -67,6 +67,10 @@ func (s Source) takesUpserts() bool { return s.mirror != nil && !s.mirror.Querie
 // isOnDemand reports whether the source belongs to a mirror without a destination.
 func (s Source) isOnDemand() bool { return s.mirror != nil && s.mirror.OnDemand }
 
+// createsSlot reports whether the source creates a missing slot. A mirror always does, because it
+// must drop its slot while it reads no table. Nothing would advance the slot then.
+func (s Source) createsSlot() bool { return s.Create || s.mirror != nil }
+
 // redact removes the message from an error that may quote an excluded value, such as an error in
 // computing a generated column.
 func (s Source) redact(err error) error {
@@ -78,10 +82,6 @@ func (s Source) redact(err error) error {
 
 // Tables implements connectors.Database.
 func (d Database) Tables(ctx context.Context, req connectors.TablesRequest) ([]connectors.ListedTable, error) {
-	if req.OnDemand && !d.Create {
-		return nil, invalid("without a destination, a mirror has a replication slot only while a view reads one of " +
-			"its tables: set create = true, so that it can create the slot")
-	}
 	tables, err := d.tables(ctx, req)
 	return tables, markTransient(err)
 }
@@ -215,6 +215,7 @@ func (s Source) checkMirrorSetup(ctx context.Context, db *pgx.Conn, slot string,
 	if err := s.checkStandby(server); err != nil {
 		return err
 	}
+	hint := ""
 	if len(tables) > 0 && tables[0].Publication.Version == "" && (!s.Create || server.standby) {
 		var names []string
 		for _, c := range tables {
@@ -222,11 +223,12 @@ func (s Source) checkMirrorSetup(ctx context.Context, db *pgx.Conn, slot string,
 		}
 		f.add(s.createPublication(server.version, names...), "publication %s does not exist%s", s.publication(),
 			s.sharingHint())
+		hint = ", or set create = true to have the publication created"
 	}
 	if server.freeSlots < 1 && dryrun.Checking(ctx) { // a run finds out when it takes the snapshot
 		f.add("", "%v", errNoFreeSlot)
 	}
-	return s.checkSlotSetup(&f, server, slot)
+	return s.checkSlotSetup(&f, server, slot, hint)
 }
 
 // obstacles returns the reasons for which a table cannot be mirrored, even if it is published.

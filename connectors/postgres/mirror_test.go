@@ -112,14 +112,14 @@ func TestTableIsSetAside(t *testing.T) {
 	}
 }
 
-// Without Create, nothing is created, and running the SQL of the messages is enough.
+// Without Create, only the slot is created, and running the SQL of the messages is enough.
 func TestMirrorWithoutCreate(t *testing.T) {
 	t.Parallel()
 	m := newMirrorRig(t, server.Get(t), users, "create table keyless (a int)")
 	m.source.Create = false
 	_, err := m.list()
 	if err == nil {
-		t.Fatal("there is no error without a publication and a slot")
+		t.Fatal("there is no error without a publication")
 	}
 	m.Exec(remedy(t, err.Error())...)
 	m.Exec("create table later (id int primary key); insert into later values (1); update keyless set a = 1")

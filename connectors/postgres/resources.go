@@ -35,14 +35,17 @@ func (s Source) Resources(env connectors.Env) []connectors.Resource {
 			Admin: admin{s.database(), s.Create}, Access: s.database().access(), Removal: removal}
 	}
 	slot := resource(slotKind, s.slot(env.Job), dropSlot(s.slot(env.Job)))
-	slot.Named, slot.Expendable = s.Slot != "", s.Create
+	slot.Named = s.Slot != ""
+	slot.Expendable = s.createsSlot()
 	publication := resource(publicationKind, s.publication(), dropPublication(s.publication()))
 	publication.Borrowed = isNamed
+	publication.Expendable = s.Create && s.isOnDemand()
 	if s.mirror == nil {
 		return []connectors.Resource{slot, publication}
 	}
 	guard := resource(guardKind, s.publication(), dropGuard(s.publication()))
 	guard.Borrowed = isNamed
+	guard.Expendable = publication.Expendable
 	return []connectors.Resource{slot, guard, publication}
 }
 

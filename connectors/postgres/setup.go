@@ -39,7 +39,7 @@ func (s Source) checkSetup(ctx context.Context, db *pgx.Conn, c *catalog, slot s
 		f.add(sql, "publication %s does not exist, or does not include table %s%s", s.publication(), s.Table,
 			s.sharingHint())
 	}
-	return s.checkSlotSetup(&f, server, slot)
+	return s.checkSlotSetup(&f, server, slot, "")
 }
 
 // serverSetup has the facts about a server that do not depend on a table.
@@ -95,17 +95,17 @@ func (s Source) checkStandby(server serverSetup) error {
 	return nil
 }
 
-// checkSlotSetup adds the problems of the slot, and returns the error for all findings.
-func (s Source) checkSlotSetup(f *findings, server serverSetup, slot string) error {
+// checkSlotSetup adds the problems of the slot, and returns the error for all findings. The hint, which
+// may be empty, names an alternative to the SQL of the earlier findings.
+func (s Source) checkSlotSetup(f *findings, server serverSetup, slot, hint string) error {
 	// A standby is read-only, except for its slots.
 	if server.standby && len(f.problems) > 0 {
 		return f.err(" on the primary")
 	}
-	hint := ""
 	switch {
 	case server.hasSlot && !server.usableSlot:
 		f.add("", "replication slot %s belongs to another database or plugin: choose another name for the slot", slot)
-	case !server.hasSlot && !s.Create:
+	case !server.hasSlot && !s.createsSlot():
 		f.add(createSlot(slot, hasFailoverSlots(server.version, server.standby)),
 			"replication slot %s does not exist", slot)
 		hint = ", or set create = true to have the publication and the slot created"

@@ -240,7 +240,7 @@ func (f *feed) prepare(ctx context.Context) (slotState, error) {
 	}
 	// An invalidated slot cannot be repaired, only replaced.
 	if slot.invalidated != "" {
-		if !f.tables[0].source.Create {
+		if !f.tables[0].source.createsSlot() {
 			return slot, invalid("replication slot %s %s. Run this SQL:\n\n%s;\n%s;\n", f.slot, slot.invalidated,
 				dropSlot(f.slot), createSlot(f.slot, hasFailoverSlots(f.server.version, f.server.Standby)))
 		}

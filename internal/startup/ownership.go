@@ -45,6 +45,11 @@ func claimResources(ctx context.Context, env *Env, d Decision) (resources, error
 	}
 	r.Changes = ownership.Compare(last.GetInstance().GetResources(), r.needs)
 	if d.Intent.Claim {
+		for _, n := range r.idle {
+			if r.isStranded(ctx, n) { // It now belongs to this job, which has no use for it.
+				r.Unused = append(r.Unused, n.Record())
+			}
+		}
 		return r, nil
 	}
 	reachesOut := len(last.GetInstance().GetResources())+len(r.idle) > 0 || hasRemoteDestination(d.Plan)
@@ -68,7 +73,37 @@ func claimResources(ctx context.Context, env *Env, d Decision) (resources, error
 			errs = append(errs, checkFree(ctx, idle))
 		}
 	}
-	return r, errors.Join(errs...)
+	if err := errors.Join(errs...); err != nil {
+		return r, err
+	}
+	return r, r.checkStranded(ctx, env, last)
+}
+
+// isStranded reports whether an idle resource exists, and neither this start nor any reader takes care of it.
+func (r resources) isStranded(ctx context.Context, idle ownership.Need) bool {
+	if idle.Borrowed || idle.IsAmong(r.Unused) || ownership.MayBeInUse(idle.Record(), r.needs) {
+		return false
+	}
+	return idle.ExistsUnread(ctx)
+}
+
+// checkStranded looks for slots that the user has prepared for mirrors that read no table. Nothing would advance
+// them, but they may also belong to a stopped job, so only --claim removes them. It returns an error for a new
+// mirror. For any other it only warns, because another job's slot must not stop this job.
+func (r resources) checkStranded(ctx context.Context, env *Env, last *pb.Manifest) error {
+	for _, n := range r.idle {
+		if !n.Named || !r.isStranded(ctx, n) {
+			continue
+		}
+		err := fmt.Errorf("source %q: %s exists, but its mirror reads no table, so the server would retain its log. "+
+			"The mirror creates the slot when it needs one. Unless another job reads the slot, start this job once with "+
+			"--claim, or run: %s", n.Sources[0].Name, checkpoint.DescribeResource(n.Record()), n.Removal)
+		if checkpoint.SourceOf(last, n.Sources[0].Name) == nil {
+			return base.WithKind(base.Invalid, err)
+		}
+		env.noticeOnce("Warning: " + err.Error())
+	}
+	return nil
 }
 
 // hasRemoteDestination reports whether a copy of the job's bucket would write to the same destination as the

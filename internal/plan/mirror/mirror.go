@@ -113,7 +113,8 @@ func (m *Mirror) Input() *connectors.MirrorInput {
 
 // Resources implements connectors.Provisioner. All tables of the mirror share them.
 func (m *Mirror) Resources(env connectors.Env) []connectors.Resource {
-	if source, ok := m.From.Mirrored(connectors.MirroredTable{Mirror: m.Name}).(connectors.Provisioner); ok {
+	table := connectors.MirroredTable{Mirror: m.Name, OnDemand: m.IsOnDemand()}
+	if source, ok := m.From.Mirrored(table).(connectors.Provisioner); ok {
 		return source.Resources(env)
 	}
 	return nil

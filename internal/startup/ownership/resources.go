@@ -36,7 +36,7 @@ func Needs(p *plan.Plan, env connectors.Env) (needs []Need) {
 				needs = append(needs, Need{Resource: r, Idle: true})
 			}
 			needs[i].Sources = append(needs[i].Sources, n)
-			needs[i].Idle = needs[i].Idle && isIdleMirror(p, n) && (r.Expendable || n.Mirror.OnDemand)
+			needs[i].Idle = needs[i].Idle && isIdleMirror(p, n) && r.Expendable
 		}
 	}
 	return needs
@@ -72,6 +72,11 @@ func (n Need) hasNameOf(r *pb.Resource) bool {
 
 func (n Need) isRecordedAs(r *pb.Resource) bool {
 	return n.hasNameOf(r) && r.Server == digest(n.Server)
+}
+
+// IsAmong reports whether one of the records stands for the resource.
+func (n Need) IsAmong(recorded []*pb.Resource) bool {
+	return slices.ContainsFunc(recorded, n.isRecordedAs)
 }
 
 // Changes is the difference between the recorded resources and those of the next plan.
@@ -158,6 +163,17 @@ type Advancer interface {
 type Lister interface {
 	// List returns the names of all resources of a kind, and for each whether it is being read.
 	List(ctx context.Context, kind string) (map[string]bool, error)
+}
+
+// ExistsUnread reports whether the resource is known to exist without a reader.
+func (n Need) ExistsUnread(ctx context.Context) bool {
+	lister, ok := n.Admin.(Lister)
+	if !ok {
+		return false
+	}
+	all, err := lister.List(ctx, n.Kind)
+	isRead, exists := all[n.Name]
+	return err == nil && exists && !isRead // A resumed job may start during an outage.
 }
 
 // WasClaimed reports whether another job has taken over a resource of a manifest, so that it must stay. No

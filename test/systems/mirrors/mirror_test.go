@@ -23,6 +23,8 @@ func TestMirror(t *testing.T) {
 	server := servertest.StartPostgres(t)
 	for name, test := range map[string]func(*testing.T, *mirrorRig){
 		"begins with an empty database":         testEmptyDatabase,
+		"needs no slot without create":          testSlotWithoutCreate,
+		"drops a slot only if it is claimed":    testPreparedSlot,
 		"copies only if it must":                testCopiesOnlyIfNeeded,
 		"keeps the rows of others":              testForeignDestination,
 		"sets a rejected table aside":           testRejectedTable,
@@ -81,11 +83,51 @@ func testEmptyDatabase(t *testing.T, r *mirrorRig) {
 	if rows := r.to.Rows("table app.a"); !slices.Equal(rows, []string{"1"}) {
 		t.Errorf("the destination of the dropped table has the rows %q", rows)
 	}
-	tier.Wait(t, "the job to drop the slot, which nothing advances", func() bool {
-		return r.from.Int("select count(*) from pg_replication_slots where database = current_database()") == 0
-	})
+	tier.Wait(t, "the job to drop the slot, which nothing advances", func() bool { return r.slots() == 0 })
 	r.create("app.a")
 	r.await(func() string { return r.differs("app.a") }, p)
+}
+
+func (r *mirrorRig) slots() int {
+	return int(r.from.Int("select count(*) from pg_replication_slots where database = current_database()"))
+}
+
+// The administrator's publication stays, because the job could not create it again.
+func testSlotWithoutCreate(t *testing.T, r *mirrorRig) {
+	r.create("app.a")
+	r.from.Exec("create publication feed for tables in schema app with (publish_via_partition_root)")
+	r.setup = "publication = 'feed'"
+	r.run()
+	r.expectEqual("app.a")
+
+	r.from.Exec("drop table app.a")
+	r.run()
+	if n := r.slots(); n != 0 {
+		t.Errorf("a mirror without tables has %d slots, which nothing advances", n)
+	}
+	r.create("app.a")
+	r.run()
+	r.from.Exec("delete from app.a where id > 5")
+	r.run()
+	r.expectEqual("app.a")
+}
+
+func testPreparedSlot(t *testing.T, r *mirrorRig) {
+	r.from.Exec("create publication feed for tables in schema app with (publish_via_partition_root)",
+		"select pg_create_logical_replication_slot('prepared', 'pgoutput')")
+	r.setup = "publication = 'feed', slot = 'prepared'"
+	if err := r.tryRun(); !strings.Contains(fmt.Sprint(err), "but its mirror reads no table") || r.slots() != 1 {
+		t.Fatalf("got the error %v and %d slots, want a refusal that keeps the slot", err, r.slots())
+	}
+	r.Opt.Claim = true
+	r.run()
+	r.Opt.Claim = false
+	if n := r.slots(); n != 0 {
+		t.Errorf("a mirror without tables has %d slots, which nothing advances", n)
+	}
+	r.create("app.a")
+	r.run()
+	r.expectEqual("app.a")
 }
 
 func testCopiesOnlyIfNeeded(t *testing.T, r *mirrorRig) {

@@ -35,7 +35,8 @@ type mirrorRig struct {
 	more     string               // further statements
 	sessions *session.DB          // for ask, which opens its own if this is nil
 
-	url string // with which the job connects to its source; empty: that of from
+	url   string // with which the job connects to its source; empty: from.URL
+	setup string // the further options of that source; empty: create = true
 
 	// Only newRigOn sets these fields, which describe the source.
 	server  string // postgres, mysql or mariadb
@@ -66,7 +67,8 @@ func newMirrorRig(t *testing.T, server *servertest.Postgres) *mirrorRig {
 }
 
 func (r *mirrorRig) source() string {
-	return fmt.Sprintf("connector = 'postgres', url = '%s', create = true", cmp.Or(r.url, r.from.URL))
+	return fmt.Sprintf("connector = 'postgres', url = '%s', %s", cmp.Or(r.url, r.from.URL),
+		cmp.Or(r.setup, "create = true"))
 }
 
 // tryRun runs the job until it is idle.

@@ -177,9 +177,6 @@ func TestMirrorOnDemandInPostgres(t *testing.T) {
 	r.expect(`table meters.ids union all table old.orders`, "9 9")
 
 	checkValuesOfAllTypes(r, db)
-
-	r = newOnDemandRig(t, fmt.Sprintf("connector = 'postgres', url = '%s'", db.URL))
-	r.expectRefused("v as table orders", "set create = true")
 }
 
 // checkValuesOfAllTypes compares the stored rows of a table with a view of them.
