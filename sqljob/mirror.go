@@ -57,9 +57,13 @@ func (s *Script) isMirrored(name []parser.Ident) bool {
 }
 
 // checkHidesNoTable refuses a new view with the name of a table, since other statements would silently
-// begin to read the view. If a migration adds such a table later, the view keeps the name.
+// begin to read the view. If a migration adds such a table later, the view keeps the name. Only the script
+// has names for a table that a mirror copies, so a view may take the name of one that is not read by that name.
 func (c *compiler) checkHidesNoTable(view *relation) error {
-	isTable := func(r *namespace.Relation) bool { return r.Kind == namespace.Table }
+	bare, inPublic := c.names.earlier[plan.ListOf(view.name)], c.names.earlier[plan.ListOf(namespace.Public, view.name)]
+	isTable := func(r *namespace.Relation) bool {
+		return r.Kind == namespace.Table || (r.Kind == namespace.CopiedTable && (r.Target == bare || r.Target == inPublic))
+	}
 	scope := namespace.Scope{Path: []string{c.Outline.Job}, Sees: isTable}
 	t, _ := c.names.Resolve(scope, []plan.Identifier{{Name: view.name, Quoted: true}}) // no statement has an ambiguous name
 	id := plan.MaterializedRelation.ID(view.name)

@@ -94,7 +94,7 @@ func (c catalog) resolveInScript(name []parser.Ident) (plan.Target, error) {
 	scope := namespace.Scope{Path: []string{c.Outline.Job}, Sees: func(r *namespace.Relation) bool {
 		// If the mirror is named like its job, the view orders can thus read the table shop.orders.
 		isItself := r.Target == plan.Target{Name: c.author().name}
-		return r.Statement == nil && r.Kind != namespace.CopiedTable && !(isItself && c.script.isMirrored(name))
+		return r.Statement == nil && !(isItself && c.script.isMirrored(name))
 	}}
 	target, err := c.findTarget(scope, name)
 	if err == nil && target.Mirror == "" {
@@ -161,6 +161,12 @@ func quoted(name string) parser.Ident {
 func (c catalog) findTarget(scope namespace.Scope, name []parser.Ident) (plan.Target, error) {
 	parts := parser.Identifiers(name)
 	mirrorName, table, _ := declared.SplitMirrored(name)
+	if c.script.isMirrored(name) { // shop.orders never means a table that another mirror copies
+		sees := scope.Sees
+		scope.Sees = func(r *namespace.Relation) bool {
+			return sees(r) && (r.Kind != namespace.CopiedTable || r.Target.Mirror == mirrorName)
+		}
+	}
 	r, err := c.names.Resolve(scope, parts)
 	// The first of three parts is otherwise ignored, but must not lead to another mirror's table.
 	if r != nil && (len(name) < 3 || !r.IsMirrored() || r.Target.Mirror == mirrorName || !c.script.isMirrored(name)) {
@@ -181,6 +187,9 @@ func (c catalog) findTarget(scope namespace.Scope, name []parser.Ident) (plan.Ta
 		}
 	}
 	hint := cmp.Or(c.names.Elsewhere(scope, id), base.DidYouMean(id.Name, known))
+	if c.script.fakes != nil && len(c.script.mirrors) > 0 {
+		hint += ": if it is a table of a mirror, begin the test with its CREATE TABLE"
+	}
 	if len(parts) > 1 {
 		return plan.Target{}, fmt.Errorf("there is no table or view %s.%s%s", parts[len(parts)-2].Name, id.Name, hint)
 	}

@@ -411,7 +411,9 @@ func resolveResnapshots(names []string, outline *plan.Plan, last *pb.Manifest) (
 		return nil, err
 	}
 	all := slices.Clone(names)
-	for _, name := range names {
+	for i, name := range names {
+		name = withMirrorName(was, name)
+		all[i] = name
 		m, table := mirrorOf(outline, name)
 		if m == "" {
 			continue
@@ -430,6 +432,34 @@ func resolveResnapshots(names []string, outline *plan.Plan, last *pb.Manifest) (
 		}
 	}
 	return all, nil
+}
+
+// withMirrorName returns an argument of --resnapshot with the name of a mirror as its prefix, if it names a table
+// as the database of exactly one mirror does. Otherwise it returns the argument.
+func withMirrorName(p *plan.Plan, name string) string {
+	if m, _ := mirrorOf(p, name); m != "" {
+		return name
+	}
+	for _, n := range p.Nodes {
+		if n.Source != nil && (n.Name == name || n.TableName() == name) {
+			return name
+		}
+	}
+	for _, s := range p.Script {
+		if s.Declares == name { // The plan lacks its source if only failed results read it.
+			return name
+		}
+	}
+	var found []string
+	for _, m := range p.Mirrors {
+		if _, err := mirror.FindDotted(m, name); err == nil {
+			found = append(found, m.Name+"."+name)
+		}
+	}
+	if len(found) != 1 {
+		return name
+	}
+	return found[0]
 }
 
 // listedSource returns the description of a mirrored table that the start has listed.

@@ -6,14 +6,14 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/connectors"
-	"github.com/sabot-stream/sabot/internal/parser"
 	"github.com/sabot-stream/sabot/internal/sql/declared"
 	"github.com/sabot-stream/sabot/internal/sql/session"
 )
 
 // fakes implements declared.Fakes. It has one source or sink for each table, through all runs of the job.
 type fakes struct {
-	db *session.DB
+	db          *session.DB
+	scriptNames map[string]bool // of the tables and views that the job declares
 
 	mu      sync.Mutex // needed only while the job runs
 	sources map[string]*source
@@ -72,14 +72,6 @@ func (f *fakes) Mirror(m *declared.Mirror) (connectors.Database, connectors.Mirr
 		return f.mirrors[m.Name], nil
 	}
 	return f.mirrors[m.Name], discard{mirror: m.Name}
-}
-
-// useMirrored prepares a statement for the session, and starts to log the changes of its mirrored
-// tables.
-func (f *fakes) useMirrored(statement parser.Statement) {
-	for _, s := range renameMirrored(statement, f.mirrors) {
-		s.db, f.sources[s.name] = f.db, s
-	}
 }
 
 // capture logs the changes of all sources, and reports whether there are any.

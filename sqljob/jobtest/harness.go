@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"slices"
 	"strings"
 	"time"
 
@@ -88,7 +87,7 @@ func (h *harness) prepare(ctx context.Context) (err error) {
 		return err
 	}
 	var userTypes parser.UserTypes
-	var names []string
+	h.scriptNames = map[string]bool{}
 	for _, statement := range h.script {
 		userTypes.Resolve(statement)
 		switch s := statement.(type) {
@@ -99,16 +98,16 @@ func (h *harness) prepare(ctx context.Context) (err error) {
 				err = h.define(ctx, s)
 			}
 		case *parser.CreateTable:
-			names = append(names, nameOf(s.Name))
+			h.scriptNames[nameOf(s.Name)] = true
 			h.tables[nameOf(s.Name)], err = declared.New(declared.ConnectorsOf(h.Connectors), h.File, h.Text, s)
 		case *parser.CreateView:
-			names = append(names, nameOf(s.Name))
+			h.scriptNames[nameOf(s.Name)] = true
 		}
 		if err != nil {
 			return err
 		}
 	}
-	if !slices.Contains(names, deadLetters) {
+	if !h.scriptNames[deadLetters] {
 		h.sinks[deadLetters] = newSink(deadLetters, connectors.SinkCapabilities{})
 		h.job.DeadLetters(h.sinks[deadLetters])
 	}

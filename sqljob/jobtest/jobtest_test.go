@@ -67,6 +67,27 @@ const (
 	insert = "# Two rows.\nstatement ok\nINSERT INTO t VALUES (1), (2)\n\n"
 )
 
+// The mirror has the job's name, so that name could also mean the schema public of the other mirror.
+func TestNameOfMirrorSelectsItsTable(t *testing.T) {
+	const script = `SET job = 'shop';
+		CREATE MIRROR shop FROM (connector = 'postgres', url = '${A}') TO (connector = 'iceberg', url = 'a/{table}');
+		CREATE MIRROR crm FROM (connector = 'postgres', url = '${B}') TO (connector = 'iceberg', url = 'b/{table}');
+		CREATE MATERIALIZED VIEW v AS SELECT n FROM shop.orders`
+	const test = `statement ok
+CREATE TABLE shop.sales.orders (n int PRIMARY KEY); CREATE TABLE crm.public.orders (n int PRIMARY KEY);
+INSERT INTO shop.sales.orders VALUES (1); INSERT INTO crm.public.orders VALUES (2)
+
+query
+TABLE v
+----
+n
+1`
+	var out strings.Builder
+	if passed, err := jobOf(script).Test(t.Context(), writeTest(t, test), &out); !passed {
+		t.Error(&out, err)
+	}
+}
+
 func TestFailures(t *testing.T) {
 	for name, c := range map[string]struct{ script, test, want string }{
 		"rows":      {copyJob, insert + "query\nTABLE v\n----\nn\n1\n3", "  1\n- 3\n+ 2\n"},
@@ -82,7 +103,8 @@ func TestFailures(t *testing.T) {
 		"source":    {copyJob, "statement ok\nSET watermark.u = 'infinity'", `reads no table "u"`},
 		"columns":   {strings.Replace(copyJob, "(n int)", "", 1), "statement error\nTABLE v", `CREATE TABLE "t"`},
 		"mirrored":  {mirrorJob, "query\nTABLE v", "begin the test with CREATE TABLE m.t ("},
-		"no key":    {mirrorJob, "statement ok\nCREATE TABLE m.t (n int)", "needs the key of m.app.t"},
+		"no key":    {mirrorJob, "statement ok\nCREATE TABLE m.t (n int)", "needs the key of t"},
+		"uncreated": {strings.Replace(mirrorJob, "m.t", "t", 1), "query\nTABLE v", "begin the test with its CREATE TABLE"},
 		"excluded":  {mirrorJob, "statement ok\nCREATE TABLE m.t (k int PRIMARY KEY, n int)", "which the mirror excludes"},
 		"option":    {strings.Replace(copyJob, "url", "ulr", 1), "", "ulr"},
 	} {

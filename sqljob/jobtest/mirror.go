@@ -1,7 +1,9 @@
 package jobtest
 
 import (
+	"cmp"
 	"context"
+	"maps"
 	"slices"
 	"strings"
 
@@ -10,12 +12,12 @@ import (
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/parser"
 	"github.com/sabot-stream/sabot/internal/plan"
+	"github.com/sabot-stream/sabot/internal/plan/namespace"
 	"github.com/sabot-stream/sabot/internal/sql/declared"
 )
 
 // database is a fake that lists the tables that the test has created in the schema of a mirror. The
-// real mirror runs over it, so its patterns apply. A session has only one schema, and so knows
-// shop.orders by the single name "shop.public.orders".
+// real mirror runs over it, so its patterns apply.
 //
 // The tables never change their columns, so a test does not cover migrations.
 type database struct {
@@ -38,18 +40,10 @@ func newDatabase(m *declared.Mirror) *database {
 	return d
 }
 
-// tableOf returns the source of a table, which it adds if necessary. The test may not have created
-// it yet.
-func (d *database) tableOf(name connectors.TableName) *source {
-	if name.Schema == "" {
-		name.Schema = d.schema
-	}
-	if d.tables[name] == nil {
-		capture := &connectors.Capture{Log: d.Location()}
-		d.tables[name] = &source{name: d.name + "." + name.String()}
-		d.tables[name].original.Capture = capture
-	}
-	return d.tables[name]
+// qualified adds the default schema to a name without one.
+func (d *database) qualified(name connectors.TableName) connectors.TableName {
+	name.Schema = cmp.Or(name.Schema, d.schema)
+	return name
 }
 
 // Location implements connectors.Database.
@@ -120,32 +114,69 @@ func (discard) Inspect(context.Context, connectors.InspectRequest) (connectors.I
 // Publish implements connectors.Sink.
 func (discard) Publish(context.Context, connectors.Output) error { return nil }
 
-// renameMirrored replaces the names of mirrored tables in a statement with their names in the
-// session. It returns their sources.
-func renameMirrored(statement parser.Statement, mirrors map[string]*database) (named []*source) {
-	rename := func(name *[]parser.Ident) bool {
-		mirror, table, ok := declared.SplitMirrored(*name)
-		if !ok || mirrors[mirror] == nil {
+// useMirrored replaces the names of mirrored tables in a statement with their names in the session, and
+// starts to log the changes of these tables.
+func (f *fakes) useMirrored(statement parser.Statement) {
+	rename := func(name *[]parser.Ident, creates bool) bool {
+		d, table := f.findMirrored(*name, creates)
+		if d == nil {
 			return false
 		}
-		s := mirrors[mirror].tableOf(table)
+		s := f.sourceOf(d, table)
 		*name = []parser.Ident{{Span: (*name)[0].Span, Identifier: plan.Identifier{Name: s.name, Quoted: true}}}
-		named = append(named, s)
 		return true
 	}
 	_ = parser.Walk(statement, func(node parser.Statement, _ int) error { // the visitor never fails
 		switch n := node.(type) {
 		case *parser.CreateTable:
-			rename(&n.Name)
+			rename(&n.Name, true)
 		case *parser.Insert:
-			rename(&n.Table)
+			rename(&n.Table, false)
 		case *parser.TableRef:
 			last := n.Name[len(n.Name)-1]
-			if rename(&n.Name) && n.Alias.Name.Name == "" {
+			if rename(&n.Name, false) && n.Alias.Name.Name == "" {
 				n.Alias.Name = last
 			}
 		}
 		return nil
 	})
-	return named
+}
+
+// findMirrored returns the mirror and the table that a name means, or nil. If the job has one mirror, the name
+// need not begin with the mirror's. The mirror then gets each table that the test creates and the script lacks.
+func (f *fakes) findMirrored(name []parser.Ident, creates bool) (*database, connectors.TableName) {
+	if mirror, table, ok := declared.SplitMirrored(name); ok && f.mirrors[mirror] != nil {
+		return f.mirrors[mirror], f.mirrors[mirror].qualified(table)
+	}
+	if len(f.mirrors) != 1 || len(name) > 2 {
+		return nil, connectors.TableName{}
+	}
+	d, table := slices.Collect(maps.Values(f.mirrors))[0], declared.TableNameOf(name)
+	switch {
+	case f.scriptNames[table.Table] && (table.Schema == "" || table.Schema == namespace.Public):
+		return nil, table
+	case strings.ContainsAny(table.Table, "./"): // "crm.leads" is a view of another job, and "in/" a folder
+		return nil, table
+	case !creates && d.tables[d.qualified(table)] == nil:
+		return nil, table
+	}
+	return d, d.qualified(table)
+}
+
+// sourceOf returns the source of a mirrored table, which it adds if necessary. The test may not have created
+// the table yet.
+//
+// A session has only one schema, so it knows sales.orders by the single name "shop.sales.orders". A table that
+// statements may name without a schema keeps that name, because a WITH query can have the same.
+func (f *fakes) sourceOf(d *database, table connectors.TableName) *source {
+	if d.tables[table] != nil {
+		return d.tables[table]
+	}
+	s := &source{name: d.name + "." + table.String(), db: f.db}
+	if len(f.mirrors) == 1 && table.Schema == d.schema && !f.scriptNames[table.Table] {
+		s.name = table.Table
+	}
+	s.original.Capture = &connectors.Capture{Log: d.Location()}
+	d.tables[table], f.sources[s.name] = s, s
+	return s
 }

@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"errors"
 	"fmt"
 	"regexp"
 	"strings"
@@ -31,6 +32,9 @@ func sourceName(mirror string, t connectors.TableName) string {
 	return fmt.Sprintf("%.39s-%08x", notInNames.ReplaceAllString(name, "_"), sum)
 }
 
+// ErrNoTable is wrapped by Find if no table has the name.
+var ErrNoTable = errors.New("no table")
+
 // Find returns the table of a mirror that a name means. Without a schema, it prefers public, and otherwise
 // needs a unique name. An exact match beats one that differs in case.
 func Find(m plan.Mirror, schema, table string) (plan.MirrorTable, error) {
@@ -58,8 +62,8 @@ func Find(m plan.Mirror, schema, table string) (plan.MirrorTable, error) {
 	for _, t := range m.Tables {
 		names = append(names, t.Table)
 	}
-	return plan.MirrorTable{}, fmt.Errorf("mirror %q has no table %q%s", m.Name, strings.TrimPrefix(schema+"."+table, "."),
-		base.DidYouMean(table, names))
+	return plan.MirrorTable{}, fmt.Errorf("mirror %q has %w %q%s", m.Name, ErrNoTable,
+		strings.TrimPrefix(schema+"."+table, "."), base.DidYouMean(table, names))
 }
 
 // FindDotted is like Find for a name that follows the mirror's name on a command line, such as

@@ -132,8 +132,8 @@ func (c *Catalog) addMirror(m plan.Mirror) {
 		r := &Relation{Schema: t.Schema, Name: t.Table, Kind: CopiedTable, Target: m.TargetOf(t)}
 		if t.IsOnDemand() {
 			r.Kind = Table
-			schemas = append(schemas, t.Schema)
 		}
+		schemas = append(schemas, t.Schema)
 		c.add(r)
 	}
 	for _, d := range m.Definitions {
@@ -235,14 +235,21 @@ func (c *Catalog) Resolve(s Scope, name []plan.Identifier) (*Relation, error) {
 	return c.search(Scope{Sees: isOfMirror}, c.defaults, id)
 }
 
-// search returns the first relation with a name in some schemas. It skips the tables that a mirror
-// copies, since queries cannot read them, and a script often has views of the same names.
+// search returns the first relation with a name in some schemas. A table that a mirror copies comes
+// last, because sessions cannot see it, and must find the same relation as the job.
 func (c *Catalog) search(s Scope, schemas []string, id plan.Identifier) (*Relation, error) {
 	listed := Scope{Sees: func(r *Relation) bool { return r.Kind != CopiedTable && s.sees(r) }}
+	if r, err := c.firstOnPath(listed, schemas, id); r != nil || err != nil {
+		return r, err
+	}
+	return c.firstOnPath(s, schemas, id)
+}
+
+func (c *Catalog) firstOnPath(s Scope, schemas []string, id plan.Identifier) (*Relation, error) {
 	// A name in another case counts only if no schema has the exact name.
 	for _, id := range []plan.Identifier{{Name: id.Name, Quoted: true}, id} {
 		for i, schema := range schemas {
-			r, err := c.OnPath(listed, schema, id)
+			r, err := c.OnPath(s, schema, id)
 			if r != nil {
 				err = c.CheckUnshadowed(r, schemas[:i])
 			}
@@ -277,6 +284,7 @@ func (c *Catalog) In(s Scope, schema, id plan.Identifier) (*Relation, error) {
 	}
 	found = prefer(found, func(r *Relation) bool { return r.Schema == schema.Name && r.Name == id.Name })
 	found = prefer(found, func(r *Relation) bool { return !r.IsMirrored() })
+	found = prefer(found, func(r *Relation) bool { return r.Kind != CopiedTable })
 	switch {
 	case len(found) == 1:
 		if err := c.checkCase(found[0], schema.Name, id.Name); err != nil {

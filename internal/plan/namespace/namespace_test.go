@@ -22,6 +22,10 @@ func TestResolve(t *testing.T) {
 		}
 		return m
 	}
+	copied := mirror("lake", "public.carts", "public.events", "public.orders", "sales.events")
+	for i := range copied.Tables {
+		copied.Tables[i].Sink = "sink"
+	}
 	c := namespace.Of(&plan.Plan{
 		Job: "shop",
 		Script: plan.Script{{View: "total"}, {View: "paid"},
@@ -30,6 +34,7 @@ func TestResolve(t *testing.T) {
 			mirror("pg", "app.hidden", "app.items", "app.orders", "public.Users", "public.orders", "x.both",
 				"public.paid"),
 			mirror("my", "x.both", "x.carts"),
+			copied,
 		},
 	}, nil)
 	for name, want := range map[string]string{
@@ -48,6 +53,10 @@ func TestResolve(t *testing.T) {
 		"public.paid":         "pg public paid",
 		"shop.r":              "r",
 		"public.own":          "",
+		"events":              "lake public events",
+		"sales.events":        "lake sales events",
+		"public.orders":       "pg public orders",
+		"lake.public.orders":  "lake public orders",
 		"my.x.both":           "my x both",
 		"x.both":              "several mirrors have a table x.both: write pg.x.both or my.x.both",
 	} {

@@ -88,11 +88,16 @@ func SplitMirrored(name []parser.Ident) (mirror string, table connectors.TableNa
 	if len(name) != 2 && len(name) != 3 {
 		return "", table, false
 	}
-	if len(name) == 3 {
-		table.Schema = name[1].Normalized()
+	return name[0].Normalized(), TableNameOf(name[1:]), true
+}
+
+// TableNameOf converts a name of the form table or schema.table. The former has an empty schema.
+func TableNameOf(name []parser.Ident) (table connectors.TableName) {
+	if len(name) == 2 {
+		table.Schema = name[0].Normalized()
 	}
 	table.Table = name[len(name)-1].Normalized()
-	return name[0].Normalized(), table, true
+	return table
 }
 
 // ListedTable is a table in the database of a mirror.

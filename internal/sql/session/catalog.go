@@ -101,6 +101,15 @@ func (s *snapshot) check(bytes int64) { s.checkLimits(s.ctx, bytes) }
 
 // Relation implements binder.Catalog.
 func (s *snapshot) Relation(name []parser.Ident) (binder.Entry, error) {
+	entry, err := s.knownRelation(name)
+	if missing, ok := errors.AsType[*parser.Error](err); ok && missing.State == sqlstate.UndefinedTable {
+		return s.tableOfOnlyMirror(name, err)
+	}
+	return entry, err
+}
+
+// knownRelation is like Relation, but lists the database of a mirror only for a name that begins with the mirror's.
+func (s *snapshot) knownRelation(name []parser.Ident) (binder.Entry, error) {
 	if _, isBound := s.bound[&name[0]]; !isBound {
 		if entry, found, err := s.systemTable(name); found {
 			return entry, err

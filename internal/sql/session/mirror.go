@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"maps"
+	"slices"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
@@ -46,14 +48,38 @@ func (s *snapshot) mirroredTable(name []parser.Ident) (entry binder.Entry, err e
 	if !ok || m == nil || !s.access.isOwner() {
 		return entry, nil
 	}
-	input := fmt.Sprintf("the mirror %q", mirror)
-	if err := s.checkFollowable(input); err != nil {
-		return entry, err
+	return s.tableIn(m, table)
+}
+
+// tableOfOnlyMirror resolves a name as the database does, if the session has exactly one mirror. Otherwise, or if
+// the database lacks the table too, it returns the error of the search among the other relations.
+func (s *snapshot) tableOfOnlyMirror(name []parser.Ident, missing error) (binder.Entry, error) {
+	_, isBound := s.bound[&name[0]]
+	if isBound || len(s.db.mirrors) != 1 || len(name) > 2 || !s.access.isOwner() {
+		return binder.Entry{}, missing
 	}
-	t, err := fetch(s.execution, [2]any{m, table}, func() (declared.ListedTable, error) {
+	m := slices.Collect(maps.Values(s.db.mirrors))[0]
+	table := declared.TableNameOf(name)
+	if _, err := s.listTable(m, table); errors.Is(err, mirror.ErrNoTable) {
+		return binder.Entry{}, missing
+	}
+	return s.tableIn(m, table)
+}
+
+// listTable asks the database of a mirror for a table, once for each statement.
+func (s *snapshot) listTable(m *declared.Mirror, table connectors.TableName) (declared.ListedTable, error) {
+	return fetch(s.execution, [2]any{m, table}, func() (declared.ListedTable, error) {
 		s.watch(always)
 		return m.ListTable(s.ctx, s.env(), table)
 	})
+}
+
+func (s *snapshot) tableIn(m *declared.Mirror, table connectors.TableName) (entry binder.Entry, err error) {
+	input := fmt.Sprintf("the mirror %q", m.Name)
+	if err := s.checkFollowable(input); err != nil {
+		return entry, err
+	}
+	t, err := s.listTable(m, table)
 	if err != nil {
 		s.check(0)
 		return entry, s.inputFailed(input, err)

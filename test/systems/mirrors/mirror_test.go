@@ -25,6 +25,7 @@ func TestMirror(t *testing.T) {
 		"begins with an empty database":         testEmptyDatabase,
 		"needs no slot without create":          testSlotWithoutCreate,
 		"drops a slot only if it is claimed":    testPreparedSlot,
+		"names tables as the database does":     testPlainNames,
 		"copies only if it must":                testCopiesOnlyIfNeeded,
 		"keeps the rows of others":              testForeignDestination,
 		"sets a rejected table aside":           testRejectedTable,
@@ -128,6 +129,24 @@ func testPreparedSlot(t *testing.T, r *mirrorRig) {
 	r.create("app.a")
 	r.run()
 	r.expectEqual("app.a")
+}
+
+func testPlainNames(t *testing.T, r *mirrorRig) {
+	r.create("app.a", "app.b")
+	r.more = "create materialized view v as select count(*) from a join app.b using (id);"
+	r.run()
+	r.expect("table meters.v", "10")
+
+	r.to.Exec("delete from app.a where id = 1", "delete from app.b where id = 1")
+	r.run("a", "app.b")
+	r.expectEqual("app.a")
+	r.expectEqual("app.b")
+	r.expect("table meters.v", "10")
+
+	r.more += "create materialized view a as select id from app.b where id > 5;"
+	if err := r.tryRun(); !strings.Contains(fmt.Sprint(err), `there is already a table "a"`) {
+		t.Errorf("a new view hides a table that another view reads, and the error is %v", err)
+	}
 }
 
 func testCopiesOnlyIfNeeded(t *testing.T, r *mirrorRig) {
