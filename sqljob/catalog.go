@@ -127,7 +127,7 @@ func (c catalog) File(file *parser.FileRef) (*algebra.Table, error) {
 	if err != nil {
 		return nil, err
 	}
-	name := fmt.Sprintf("%s.%.6s", operatorName(cmp.Or(strings.Trim(t.Name, "*"), "file")), plan.Hash(url))
+	name := fmt.Sprintf("%s.%.6s", operatorName(fileName(t)), plan.Hash(url))
 	c.revision = cmp.Or(c.follows[name], c.revision)
 	key := instance{"'" + url, c.revision}
 	if c.tables[key] == nil {
@@ -137,6 +137,9 @@ func (c catalog) File(file *parser.FileRef) (*algebra.Table, error) {
 	}
 	return c.tables[key], nil
 }
+
+// fileName returns a short name for the files that a query names. Unlike their URL, it holds no secret.
+func fileName(t *declared.Table) string { return cmp.Or(strings.Trim(t.Name, "*"), "file") }
 
 // tableSource is the source of a table in one revision.
 type tableSource struct {
@@ -437,6 +440,8 @@ func (c *compiler) describeMention(m mention, revision int) string {
 		}
 		if m.relation != nil {
 			r.SQL = m.relation.definition
+		} else {
+			r.File = fileName(source.declaration)
 		}
 		return r.ID
 	case m.relation.stream != nil:

@@ -366,7 +366,8 @@ func (m *Machine) handleMissing(src *pb.Source, missing []*pb.Split, now time.Ti
 func (m *Machine) discover(body *pb.Manifest, now time.Time) (changed bool) {
 	for _, k := range m.abandoned {
 		if checkpoint.Abandon(body, k.source, k.id) {
-			m.log(true, "a split no longer exists; its remaining rows are lost", "source", k.source, "split", k.id)
+			m.log(true, "a split no longer exists; its remaining rows are lost",
+				"source", checkpoint.LabelOf(body, k.source), "split", k.id)
 			changed = true
 		}
 	}

@@ -28,6 +28,7 @@ type Relation struct {
 	ID      string       `json:"id"` // unique in the job
 	Kind    RelationKind `json:"kind"`
 	Name    string       `json:"name,omitempty"` // empty for a file that a query names
+	File    string       `json:"file,omitempty"` // the name of such a file, without its folder and its extension
 	SQL     string       `json:"sql,omitempty"`  // its statements, redacted like Statement.Text
 	Columns []Column     `json:"columns,omitempty"`
 	// Reads has the IDs of the relations that its query names. It is empty if the script also reads

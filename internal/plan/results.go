@@ -2,6 +2,7 @@ package plan
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"strings"
 )
@@ -59,10 +60,16 @@ func (p *Plan) ResultNames() map[string]string {
 	return names
 }
 
-// UserNames returns the name that messages use for each node, by the node's name. For SQL, that is the name of the
-// node's table, view or sink. Node.Label will not do, because it cannot have all characters, and has suffixes that
-// distinguish twins and the revisions of a view.
-func (p *Plan) UserNames() map[string]string {
+// UserNames maps the names and the labels of nodes to the names that messages use.
+type UserNames map[string]string
+
+// Of returns the user's name for a node or a label. It returns its argument if the plan has no such node.
+func (u UserNames) Of(name string) string { return cmp.Or(u[name], name) }
+
+// UserNames returns the name that messages use for each node. For SQL, that is the name of the node's table, view
+// or sink. Node.Label will not do, because it cannot have all characters, and has suffixes that distinguish twins
+// and the revisions of a view.
+func (p *Plan) UserNames() UserNames {
 	tables, results := p.tableNames(), p.ResultNames()
 	byLabel := map[string]string{}
 	origins := make([]string, len(p.Nodes)) // the table of each node's first input
@@ -74,22 +81,28 @@ func (p *Plan) UserNames() map[string]string {
 		// The job shares these among its statements, so their labels name none of them.
 		isSharedJoin := len(n.Inputs) > 1 && p.Nodes[n.Inputs[0]].IsShared
 		if n.Source != nil || n.Kind == KindBackfill || n.IsShared || isSharedJoin {
-			byLabel[n.Label()] = origins[n.ID]
+			byLabel[p.LabelOf(n)] = origins[n.ID]
 		}
 	}
 	for _, n := range p.Nodes {
 		if n.Index != nil {
-			byLabel[n.Label()] = n.Index.Name
+			byLabel[p.LabelOf(n)] = n.Index.Name
 		} else if n.IsResult() {
-			byLabel[n.Label()] = results[n.Name]
+			byLabel[p.LabelOf(n)] = results[n.Name]
 		}
 	}
-	names := make(map[string]string, len(p.Nodes))
+	names := make(UserNames, len(p.Nodes))
+	maps.Copy(names, byLabel)
 	for _, n := range p.Nodes {
-		names[n.Name] = cmp.Or(tables[n.Name], results[n.Name], byLabel[n.Label()], n.Label())
+		names[n.Name] = cmp.Or(tables[n.Name], results[n.Name], byLabel[p.LabelOf(n)], p.ownerOf(n), n.TableName())
 	}
 	return names
 }
+
+// LabelOf is like Node.Label, but also works for a stored plan, whose nodes lack their owners.
+func (p *Plan) LabelOf(n *Node) string { return cmp.Or(p.ownerOf(n), n.Name) }
+
+func (p *Plan) ownerOf(n *Node) string { return cmp.Or(n.Owner, p.Origins[n.Name].Owner) }
 
 // tableNames returns the names of the tables that SQL reads, by the names of their sources. A mirrored table has
 // the name that it has in its database.
@@ -109,6 +122,7 @@ func (p *Plan) tableNames() map[string]string {
 		if mirror, table, ok := strings.Cut(name, "."); ok && isMirror[mirror] {
 			name = table
 		}
+		name = cmp.Or(name, r.File)
 		for _, source := range r.Nodes {
 			names[source] = name
 		}

@@ -1,7 +1,6 @@
 package plan
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -98,17 +97,16 @@ func (p *Plan) StateWarningsOf(result *Node) (warnings []string) {
 
 // statementOf names the view or the INSERT to which a node belongs.
 func (p *Plan) statementOf(n *Node) string {
-	label := func(n *Node) string { return cmp.Or(n.Owner, p.Origins[n.Name].Owner, n.Name) }
 	for _, result := range p.Nodes[n.ID:] {
 		switch {
-		case label(result) != label(n): // it belongs to another statement
+		case p.LabelOf(result) != p.LabelOf(n): // it belongs to another statement
 		case result.View != nil:
 			return fmt.Sprintf("the view %q", result.View.Name)
 		case result.Sink != nil:
-			return fmt.Sprintf("the INSERT into %q", label(result))
+			return fmt.Sprintf("the INSERT into %q", p.LabelOf(result))
 		}
 	}
-	return fmt.Sprintf("%q", label(n))
+	return fmt.Sprintf("%q", p.LabelOf(n))
 }
 
 // Clause names the part of a SQL statement for which a stateful node stands.

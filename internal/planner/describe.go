@@ -1,7 +1,6 @@
 package planner
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -139,6 +138,9 @@ func visible(t operator.RowType) string {
 	return t.ColumnsWith(types.Name)
 }
 
+// UserNames is like plan.Plan.UserNames, but computes them only once. The caller must not modify the result.
+func (g *Graph) UserNames() plan.UserNames { return g.userNames() }
+
 // Described describes the nodes for the manifest, so that tools can show the graph without the
 // program.
 func (g *Graph) Described() (out []*pb.Described) {
@@ -155,7 +157,7 @@ func (g *Graph) Described() (out []*pb.Described) {
 				Asserts:   n.Spec.Filter != nil && n.Spec.Filter.Calls(plan.Assert),
 				Transient: connectors.OfSource(n.Spec.Impl).Transient,
 			}
-			if name := cmp.Or(userNames[d.Name], n.Spec.Label()); name != d.Name {
+			if name := userNames.Of(d.Name); name != d.Name {
 				d.Owner = name
 			}
 			d.Function, d.NeedsLaterRows = plan.FunctionName(n.Spec.FunctionID()), g.Plan.NeedsLaterRows(n.Spec)

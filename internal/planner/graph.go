@@ -22,6 +22,7 @@ type Graph struct {
 	Stages []*Stage
 
 	fingerprint func() string
+	userNames   func() plan.UserNames
 }
 
 // Node is a node of the plan with its place in the graph.

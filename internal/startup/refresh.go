@@ -147,8 +147,8 @@ func (r *refresher) abandonReplaced(src *pb.Source, l checkpoint.Listing) bool {
 	}
 	for _, s := range missing {
 		checkpoint.Abandon(manifest, src.Name, s.Id)
-		r.Env.Log.Warn("the input of a split has been replaced, so its unread rows are lost", "source", src.Name,
-			"split", s.Id)
+		r.Env.Log.Warn("the input of a split has been replaced, so its unread rows are lost",
+			"source", checkpoint.LabelOf(manifest, src.Name), "split", s.Id)
 		r.mustCommit = true
 	}
 	return len(missing) > 0
@@ -182,7 +182,7 @@ func (r *refresher) applyListing(src *pb.Source, l checkpoint.Listing) {
 	foundNothingToRead := src.ListedUs != 0 && found.Changed && !reads
 	r.mustCommit = r.mustCommit || relisted || foundNothingToRead
 	for _, w := range found.Warnings {
-		r.Env.Log.Warn(w, "source", src.Name)
+		r.Env.Log.Warn(w, "source", checkpoint.LabelOf(manifest, src.Name))
 	}
 }
 

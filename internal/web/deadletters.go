@@ -57,8 +57,9 @@ func (s *Server) deadLetters(r *http.Request) (any, error) {
 	}
 	at := func(e deadletter.Entry) string { return written[deadletter.FileOf(e.ID)] }
 	slices.SortStableFunc(entries, func(a, b deadletter.Entry) int { return cmp.Compare(at(a), at(b)) })
+	names := l.plan.UserNames()
 	for _, e := range slices.Backward(entries) {
-		e.Operator = l.userName(j.manifest, e.Operator)
+		e.Operator = names.Of(e.Operator)
 		out.add(e, at(e))
 	}
 	if out.Total > 0 && len(files) == 0 {

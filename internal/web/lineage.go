@@ -1,11 +1,8 @@
 package web
 
 import (
-	"cmp"
 	"slices"
 
-	"github.com/sabot-stream/sabot/checkpoint"
-	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/plan/namespace"
 )
@@ -19,7 +16,6 @@ type lineage struct {
 	owners [][]*relation
 	// anchored has the relations by the names of their sources, lookups, views and sinks.
 	anchored map[string]*relation
-	named    map[string]*relation // by the labels of these nodes
 }
 
 // mirrorRelation is the kind of a mirror. It owns the nodes that copy its tables, and the tables
@@ -71,15 +67,7 @@ func (l *lineage) label(n *plan.Node) string {
 	if n.IsMirrored() {
 		return n.Mirror.Name
 	}
-	return cmp.Or(l.plan.Origins[n.Name].Owner, n.Name)
-}
-
-// userName is like checkpoint.LabelOf, but also accepts the label of a statement, as dead letters contain it.
-func (l *lineage) userName(manifest *pb.Manifest, label string) string {
-	if r := l.named[label]; r != nil && r.SQL != "" && r.Kind != plan.TableRelation {
-		return r.Name
-	}
-	return checkpoint.LabelOf(manifest, label)
+	return l.plan.LabelOf(n)
 }
 
 // findSchemas sets the schemas of the relations, and names mirrored tables as their database does.
@@ -159,14 +147,14 @@ func (l *lineage) derive(n *plan.Node) *relation {
 // assignOwners fills in l.owners and the steps of the relations.
 func (l *lineage) assignOwners() {
 	nodes := l.plan.Nodes
-	l.named = map[string]*relation{}
+	named := map[string]*relation{}     // by the labels of their anchors
 	publishers := map[int][]*relation{} // the views whose rows a node emits
 	for _, n := range nodes {
 		r := l.anchored[n.Name]
 		if r == nil || n.Lookup != nil { // a lookup works for its reader, not for its table
 			continue
 		}
-		l.named[l.label(n)] = r
+		named[l.label(n)] = r
 		if n.View != nil {
 			rows := l.plan.RowsOfView(n)
 			publishers[rows.ID] = append(publishers[rows.ID], r)
@@ -174,7 +162,7 @@ func (l *lineage) assignOwners() {
 	}
 	// A node works for the relation after which it is named, or else for its nearest consumers.
 	for _, n := range slices.Backward(nodes) {
-		if r := l.named[l.label(n)]; r != nil {
+		if r := named[l.label(n)]; r != nil {
 			l.owners[n.ID] = []*relation{r}
 		} else if views := publishers[n.ID]; views != nil {
 			l.owners[n.ID] = views

@@ -116,7 +116,7 @@ func (p *publisher) writeLetters(ctx context.Context, id connectors.OutputID, ke
 	if err := p.storage.put(ctx, key, objstore.Pieces{lines}); err != nil || p.dead == nil {
 		return err
 	}
-	rec, err := deadRecord(lines)
+	rec, err := deadRecord(lines, p.names)
 	if err != nil {
 		return err
 	}

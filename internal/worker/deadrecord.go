@@ -10,6 +10,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/memory"
 
 	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/storage/deadletter"
 )
 
@@ -23,7 +24,7 @@ var DeadSchema = arrow.NewSchema([]arrow.Field{
 }, nil)
 
 // deadRecord converts lines of JSON into a record of DeadSchema. The caller releases it.
-func deadRecord(lines []byte) (arrow.RecordBatch, error) {
+func deadRecord(lines []byte, names plan.UserNames) (arrow.RecordBatch, error) {
 	b := array.NewRecordBuilder(memory.DefaultAllocator, DeadSchema)
 	defer b.Release()
 	for line := range bytes.Lines(lines) {
@@ -34,7 +35,7 @@ func deadRecord(lines []byte) (arrow.RecordBatch, error) {
 		if l.Replays > 0 { // the sink already has it
 			continue
 		}
-		b.Field(0).(*array.StringBuilder).Append(l.Operator)
+		b.Field(0).(*array.StringBuilder).Append(names.Of(l.Operator))
 		b.Field(1).(*array.StringBuilder).Append(l.Reason)
 		if l.Split == "" {
 			b.Field(2).AppendNull()

@@ -113,6 +113,7 @@ func (g *group) initReporting(manifest *pb.Manifest) {
 		run:      manifest.Run,
 		group:    g.id,
 		plan:     cfg.Graph.Plan,
+		names:    cfg.Graph.UserNames(),
 		sinks:    g.res.sinks,
 		logs:     g.res.logs,
 		mirrors:  g.res.mirrors,

@@ -32,6 +32,7 @@ type publisher struct {
 	run      string
 	group    uint32
 	plan     *plan.Plan
+	names    plan.UserNames
 	sinks    map[string]connectors.Sink
 	logs     map[string]string // by sink: see planner.Graph.NetColumn
 	mirrors  map[string]string // by the sink of a mirrored table: the name of its mirror

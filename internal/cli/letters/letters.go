@@ -20,22 +20,35 @@ import (
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/base/secret"
 	"github.com/sabot-stream/sabot/internal/cli/command"
+	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/storage/deadletter"
 )
 
 // Filter selects dead letters.
 type Filter struct {
-	Operator string `name:"cmd-operator" help:"Select only the dead letters of this source, operator or sink." placeholder:"NAME"`
+	Operator string `name:"cmd-operator" help:"Select only the dead letters of this table, view, sink or operator." placeholder:"NAME"`
 	Repaired bool   `name:"cmd-repaired" help:"Select the failures that have ended, because their rows were corrected or deleted or an edit replaced their operator, instead of the current ones."`
 	Limit    int    `name:"cmd-limit" help:"Maximum number of dead letters to print (default: all)." placeholder:"N"`
 	JSON     bool   `name:"cmd-json" help:"Print each dead letter in full, as a line of JSON."`
 }
 
+// userNames returns the names by which the user knows the operators of a job. Dead letters must remain
+// readable if the plan is not, so they then keep the names that they were stored with.
+func userNames(manifest *pb.Manifest) plan.UserNames {
+	p, err := checkpoint.PlanOf(manifest)
+	if err != nil {
+		return nil
+	}
+	return p.UserNames()
+}
+
 // each calls print for the selected letters. It returns their number, and that of the repaired
 // failures that it has left out.
 func (f Filter) each(ctx context.Context, s deadletter.Store, print func(deadletter.Entry)) (n, repaired int, err error) {
+	names := userNames(s.Manifest)
 	err = s.Each(ctx, func(e deadletter.Entry) bool {
-		if f.Operator != "" && f.Operator != e.Operator {
+		e.Operator = names.Of(e.Operator)
+		if f.Operator != "" && names.Of(f.Operator) != e.Operator {
 			return true
 		}
 		if e.Repaired == f.Repaired {
@@ -100,10 +113,12 @@ func Show(ctx context.Context, w io.Writer, s deadletter.Store, f Filter, ids []
 		_, _, err := f.each(ctx, s, show)
 		return err
 	}
+	names := userNames(s.Manifest)
 	for _, id := range ids {
 		found := false
 		err := s.EachIn(ctx, []string{deadletter.FileOf(id)}, func(e deadletter.Entry) bool {
 			if found = e.ID == id; found {
+				e.Operator = names.Of(e.Operator)
 				show(e)
 			}
 			return !found
@@ -159,6 +174,7 @@ const examples = 10
 // Summarize prints the outcome of a replay that began at the manifest before, and ended at that of s.
 func Summarize(ctx context.Context, w io.Writer, s deadletter.Store, before *pb.Manifest) error {
 	fmt.Fprintf(w, "Replayed %s.\n", count(s.Manifest.Replay.GetAccepted()-before.Replay.GetAccepted(), "record"))
+	names := userNames(s.Manifest)
 	late := map[string]int64{}
 	for _, o := range before.Operators {
 		late[o.Name] = o.Late
@@ -166,7 +182,7 @@ func Summarize(ctx context.Context, w io.Writer, s deadletter.Store, before *pb.
 	for _, o := range s.Manifest.Operators {
 		if n := o.Late - late[o.Name]; n > 0 {
 			fmt.Fprintf(w, "%s came too late for %q during the replay, so its results may be incomplete.\n",
-				count(n, "row"), o.Name)
+				count(n, "row"), names.Of(o.Name))
 		}
 	}
 	totals, named := map[string]int64{}, map[string]string{}
@@ -181,7 +197,8 @@ func Summarize(ctx context.Context, w io.Writer, s deadletter.Store, before *pb.
 			outcome = "arrived after the request"
 		}
 		if totals[outcome]++; totals[outcome] <= examples {
-			named[outcome] += fmt.Sprintf("  %s  %s  %s\n", e.ID, e.Operator, command.Message(e.Origin()+": "+e.Reason))
+			named[outcome] += fmt.Sprintf("  %s  %s  %s\n", e.ID, names.Of(e.Operator),
+				command.Message(e.Origin()+": "+e.Reason))
 		} else if totals[outcome] == examples+1 {
 			named[outcome] += "  ... see dead-letters ls\n"
 		}

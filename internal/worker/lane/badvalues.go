@@ -218,7 +218,7 @@ func (s *activeSplit) observeTimes(records []connectors.BadRecord, now time.Time
 		if err := d.append(bad); err == nil {
 			n++
 		} else if isOutage(err) {
-			return fmt.Errorf("decode %s of source %q: %w", bad.Position, s.in.table, err)
+			return fmt.Errorf("decode %s of source %q: %w", bad.Position, s.in.label, err)
 		}
 	}
 	if n == 0 {
@@ -226,7 +226,7 @@ func (s *activeSplit) observeTimes(records []connectors.BadRecord, now time.Time
 	}
 	rows, err := widen(d.rows, d.columns, s.in.schema, n)
 	if err != nil {
-		return fmt.Errorf("rows of source %q: %w", s.in.table, err)
+		return fmt.Errorf("rows of source %q: %w", s.in.label, err)
 	}
 	defer rows.Release()
 	b := batch.FromRecord(rows)
@@ -299,7 +299,7 @@ func (l *sourceLane) offer(s *activeSplit, bad connectors.BadRecord, decoders ma
 			continue
 		}
 		if isOutage(err) {
-			return nil, fmt.Errorf("decode %s of source %q: %w", bad.Position, s.in.table, err)
+			return nil, fmt.Errorf("decode %s of source %q: %w", bad.Position, s.in.label, err)
 		}
 		own := bad
 		if why := formats.AsBad(err); why != nil && why.Column != bad.Column {
@@ -369,12 +369,12 @@ func (l *sourceLane) takeInOrder(s *activeSplit, rows arrow.RecordBatch, runs []
 		}
 		for _, bad := range run.records {
 			if err := d.append(bad); err != nil {
-				return fmt.Errorf("decode %s of source %q: %w", bad.Position, s.in.table, err)
+				return fmt.Errorf("decode %s of source %q: %w", bad.Position, s.in.label, err)
 			}
 		}
 		usable, err := widen(d.rows, d.columns, s.in.schema, len(run.records))
 		if err != nil {
-			return fmt.Errorf("rows of source %q: %w", s.in.table, err)
+			return fmt.Errorf("rows of source %q: %w", s.in.label, err)
 		}
 		only := run.branches
 		if len(only) == len(s.in.router.branches()) && d.columns.NumFields() > 0 {

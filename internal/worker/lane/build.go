@@ -343,7 +343,7 @@ func (b *builder) lane(ctx context.Context, st *planner.Stage, i int) error {
 		spiller:   b.spiller(ctx),
 		copyState: func() bool { return false },
 	}
-	base.dead = &deadLetters{fail: b.opt.FailOnBad, held: base.held}
+	base.dead = &deadLetters{fail: b.opt.FailOnBad, names: b.opt.Graph.UserNames(), held: base.held}
 	base.sites = &callSites{graph: b.opt.Graph, manifest: b.manifest}
 	if !st.Keyed() {
 		l := &sourceLane{

@@ -28,6 +28,7 @@ func (b *builder) splits(ctx context.Context, st *planner.Stage, l *sourceLane, 
 		in := &sourceInput{
 			name:         src.Spec.Name,
 			table:        src.Spec.TableName(),
+			label:        b.opt.Graph.UserNames().Of(src.Spec.Name),
 			index:        index,
 			component:    b.components[src.Spec.Name],
 			positioned:   src.Positioned,
@@ -55,7 +56,7 @@ func (b *builder) splits(ctx context.Context, st *planner.Stage, l *sourceLane, 
 		}
 		var err error
 		if in.time, err = stateless.NewTimeAssigner(src.Spec.TimeSpec(), src.Out.Columns); err != nil {
-			return fmt.Errorf("source %q: %w", src.Spec.Name, err)
+			return fmt.Errorf("source %q: %w", in.label, err)
 		}
 		in.router = l.newRouter(ctx, b.opt.Graph, in)
 		l.connectAssigners(in, src.Watermarks)

@@ -67,7 +67,7 @@ func (l *sourceLane) openLogs() error {
 		req.MaxRows, req.Pace = pacerOf(c.splits).limits(l.request.MaxRows)
 		var err error
 		if c.reader, err = tables[0].Source.OpenLog(req); err != nil {
-			return fmt.Errorf("open the change log of source %q: %w", c.splits[0].in.table, err)
+			return fmt.Errorf("open the change log of source %q: %w", c.splits[0].in.label, err)
 		}
 		// Reading any of the splits reads all, so it suffices that the reader wakes the last one.
 		for _, s := range c.splits {
@@ -160,7 +160,7 @@ func (s *activeSplit) attachChanges(chunk *connectors.Chunk, clock clock.Clock) 
 		s.markChanges(chunk, clock.Now())
 	}
 	if err := changecodec.Attach(chunk, changecodec.Layout{Gaps: in.normalized(), Versions: in.spec.Capture.Events}); err != nil {
-		return fmt.Errorf("source %q: %w", in.table, err)
+		return fmt.Errorf("source %q: %w", in.label, err)
 	}
 	return nil
 }
@@ -366,7 +366,7 @@ func (l *sourceLane) consumeChanges(s *activeSplit, chunk connectors.Chunk) erro
 		if s.in.parallel && !version.HasPosition() {
 			return base.WithKind(base.Invalid, fmt.Errorf("split %q of source %q has a truncate event without a log "+
 				"position, so its order relative to the other splits is unknown: read a topic that has one partition, "+
-				"or whose events keep their source field", s.id, s.in.table))
+				"or whose events keep their source field", s.id, s.in.label))
 		}
 		at := version.Append(nil)
 		truncations, isNew := s.in.truncations.With(at)

@@ -13,12 +13,14 @@ import (
 	"github.com/sabot-stream/sabot/arrow/decimal"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/storage/deadletter"
 )
 
 // deadLetters collects the dead letters of a lane until its next barrier.
 type deadLetters struct {
 	fail  bool // return an error instead, which stops the job
+	names plan.UserNames
 	lines []byte
 	n     int64
 	kept  int64 // calls of keep
@@ -32,17 +34,20 @@ type deadLetters struct {
 }
 
 // BadRecordError stops a job that must not skip bad records.
-type BadRecordError struct{ Letter deadletter.Letter }
+type BadRecordError struct {
+	Letter  deadletter.Letter
+	Subject string // the user's name for the letter's operator
+}
 
 func (e *BadRecordError) Error() string {
 	return fmt.Sprintf("bad record in %q at %s: %s (stopped by --on-bad-record fail)",
-		e.Letter.Operator, e.Letter.Origin(), e.Letter.Reason)
+		e.Subject, e.Letter.Origin(), e.Letter.Reason)
 }
 
 // add records a dead letter. The optional column and remedy name the bad value and a fix.
 func (d *deadLetters) add(l deadletter.Letter, column, remedy string) error {
 	if d.fail && l.Replays == 0 {
-		return base.WithKind(base.Invalid, &BadRecordError{l})
+		return base.WithKind(base.Invalid, &BadRecordError{Letter: l, Subject: d.names.Of(l.Operator)})
 	}
 	before := len(d.lines)
 	var err error

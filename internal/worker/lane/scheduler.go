@@ -54,7 +54,7 @@ func (t *splitScheduler) admit(s *activeSplit, all []*activeSplit) error {
 			return nil
 		}
 		if err := oldest.close(); err != nil {
-			return fmt.Errorf("close split %q of source %q: %w", oldest.id, oldest.in.table, err)
+			return fmt.Errorf("close split %q of source %q: %w", oldest.id, oldest.in.label, err)
 		}
 		oldest.parked = true
 	}

@@ -32,5 +32,5 @@ func reassigned(in *sourceInput, use connectors.SchemaUse) error {
 	return base.WithKind(base.Invalid, fmt.Errorf("source %q: the schema registry has been reset or replaced: its %s "+
 		"is not the one with which the job has read earlier messages. Restore the registry's schemas with their ids; "+
 		"or, if all unread messages were written after the reset, start the job with "+
-		"on_loss = 'skip'", in.table, use.Name))
+		"on_loss = 'skip'", in.label, use.Name))
 }

@@ -46,7 +46,7 @@ func (l *sourceLane) read(ctx context.Context, s *activeSplit) error {
 	}
 	for _, twin := range cohort[1:] {
 		if err := twin.follow(cohort[0]); err != nil {
-			return fmt.Errorf("close split %q of source %q: %w", twin.id, twin.in.table, err)
+			return fmt.Errorf("close split %q of source %q: %w", twin.id, twin.in.label, err)
 		}
 	}
 	hasRecords := recordsIn(chunk) > 0
@@ -67,7 +67,7 @@ func separate(cohort []*activeSplit) error {
 		s.listener.Store(nil)
 		s.pollAgain()
 		if err := s.close(); err != nil {
-			return fmt.Errorf("close split %q of source %q: %w", s.id, s.in.table, err)
+			return fmt.Errorf("close split %q of source %q: %w", s.id, s.in.label, err)
 		}
 	}
 	return nil
@@ -96,7 +96,7 @@ func (l *sourceLane) nextChunk(ctx context.Context, s *activeSplit) (connectors.
 		return connectors.Chunk{}, io.EOF
 	case err != nil:
 		return connectors.Chunk{}, fmt.Errorf("read split %q of source %q after position %q: %w",
-			s.id, s.in.table, s.position, err)
+			s.id, s.in.label, s.position, err)
 	}
 	s.pacer().read(recordsIn(chunk))
 	return chunk, nil
@@ -247,7 +247,7 @@ func (l *sourceLane) lost(s *activeSplit, err error) error {
 			"%w, but the reader names no later position to continue from", err))
 	}
 	l.request.Log.Warn("rows are lost",
-		"source", s.in.name, "split", s.id, "rows", gap.Rows, "after", gap.After, "next", gap.Next)
+		"source", s.in.label, "split", s.id, "rows", gap.Rows, "after", gap.After, "next", gap.Next)
 	s.in.counts.lost += max(0, gap.Rows)
 	s.in.counts.gaps++
 	s.position = gap.Next
@@ -265,7 +265,7 @@ func (l *sourceLane) setAside(s *activeSplit, why *connectors.SetAside) error {
 	if !s.interrupted {
 		s.endUnordered()
 		l.request.Log.Warn("a split is set aside until it can be read",
-			"source", s.in.name, "split", s.id, "reason", s.problem)
+			"source", s.in.label, "split", s.id, "reason", s.problem)
 		l.reach(s)
 	}
 	l.dirty.Store(true)
@@ -277,7 +277,7 @@ func (l *sourceLane) unknown(in *sourceInput, fields map[string]int64) {
 	for _, name := range slices.Sorted(maps.Keys(fields)) {
 		before := len(in.unknown)
 		if in.unknown = checkpoint.CountUnknown(in.unknown, name, fields[name]); len(in.unknown) > before {
-			l.request.Log.Warn("ignoring a field that is not a column of the source", "source", in.name, "field", name)
+			l.request.Log.Warn("ignoring a field that is not a column of the source", "source", in.label, "field", name)
 		}
 		in.counts.unknown = checkpoint.CountUnknown(in.counts.unknown, name, fields[name])
 	}
@@ -289,7 +289,7 @@ func (l *sourceLane) removed(in *sourceInput, columns map[string]int64) {
 		before := len(in.removed)
 		if in.removed = checkpoint.CountUnknown(in.removed, name, columns[name]); len(in.removed) > before {
 			l.request.Log.Warn("a newer schema has removed a column, which is null or has its default",
-				"source", in.name, "column", name)
+				"source", in.label, "column", name)
 		}
 		in.counts.removed = checkpoint.CountUnknown(in.counts.removed, name, columns[name])
 	}
@@ -333,7 +333,7 @@ func (l *sourceLane) process(s *activeSplit, rec arrow.RecordBatch, sel []int32,
 	norm, err := normalize(rec)
 	rec.Release()
 	if err != nil {
-		return fmt.Errorf("rows of source %q: %w", s.in.table, err)
+		return fmt.Errorf("rows of source %q: %w", s.in.label, err)
 	}
 	// Operators access columns by position and type, so a connector's mistake must be caught here.
 	if !norm.Schema().Equal(s.in.schema) &&
@@ -341,7 +341,7 @@ func (l *sourceLane) process(s *activeSplit, rec arrow.RecordBatch, sel []int32,
 		wide := norm // a reader may ignore field pruning
 		defer wide.Release()
 		if norm, err = batch.ProjectRecord(wide, s.in.schema); err != nil {
-			return fmt.Errorf("source %q returned columns %v, want %v: %w", s.in.table, wide.Schema(), s.in.schema, err)
+			return fmt.Errorf("source %q returned columns %v, want %v: %w", s.in.label, wide.Schema(), s.in.schema, err)
 		}
 	}
 	b := batch.FromRecord(norm)

@@ -76,7 +76,7 @@ func (l *sourceLane) run(ctx context.Context) (err error) {
 	defer func() {
 		for _, s := range l.splits {
 			if e := s.close(); e != nil && err == nil {
-				err = fmt.Errorf("close split %q of source %q: %w", s.id, s.in.table, e)
+				err = fmt.Errorf("close split %q of source %q: %w", s.id, s.in.label, e)
 			}
 		}
 		for _, c := range l.logs {
@@ -413,7 +413,7 @@ func (l *sourceLane) noteSchemas(in *sourceInput, uses []connectors.SchemaUse) e
 				return reassigned(in, use)
 			}
 			l.request.Log.Warn("the schema registry has given an id to another schema, which the job accepts",
-				"source", in.name, "schema", use.Name)
+				"source", in.label, "schema", use.Name)
 		}
 		if !known || was != use.Digest {
 			in.schemas.digests[use.Name] = use.Digest

@@ -32,7 +32,8 @@ import (
 // sourceInput is one source as read by one lane.
 type sourceInput struct {
 	name         string
-	table        string // for messages; see plan.SourceSpec.Table
+	table        string // see plan.SourceSpec.Table
+	label        string // for messages; see plan.UserNames
 	hidden       bool   // readers see none of its results before it has caught up
 	component    int    // see componentsOf
 	isSkipped    bool   // the open round does not wait for it
@@ -118,7 +119,7 @@ func (in *sourceInput) setColumns(schema []byte) error {
 	}
 	all, err := schemacodec.Decode(schema)
 	if err != nil {
-		return fmt.Errorf("source %q: %w", in.table, err)
+		return fmt.Errorf("source %q: %w", in.label, err)
 	}
 	in.described, in.columns = all, make([]string, all.NumFields())
 	for i, f := range all.Fields() {
@@ -306,7 +307,7 @@ func (s *activeSplit) open(ctx context.Context, req connectors.OpenRequest, wake
 	req = s.in.request(req, s.split)
 	predicate, err := pushdown.Predicate(s.in.where, s.in.spec, s.in.schema, req.Now(), nil)
 	if err != nil {
-		return fmt.Errorf("open split %q of source %q: %w", s.id, s.in.table, err)
+		return fmt.Errorf("open split %q of source %q: %w", s.id, s.in.label, err)
 	}
 	req.Position, req.Predicate, req.Dictionaries = s.position, predicate, s.in.dictionaries
 	req.Excludes, req.TimeColumn = pushdown.Excludes(s.in.where, s.in.spec, s.in.schema), s.in.timeColumn()
@@ -316,7 +317,7 @@ func (s *activeSplit) open(ctx context.Context, req connectors.OpenRequest, wake
 	req.MaxRows, req.Pace = s.pacer().limits(req.MaxRows)
 	r, err := s.in.impl.Open(s.monitored(ctx), req)
 	if err != nil {
-		return fmt.Errorf("open split %q of source %q: %w", s.id, s.in.table, err)
+		return fmt.Errorf("open split %q of source %q: %w", s.id, s.in.label, err)
 	}
 	s.reader, s.stale = r, false
 	s.attach(r, wake)

@@ -120,7 +120,7 @@ func (s *activeSplit) reopenIfStale() error {
 	}
 	s.pollAgain()
 	if err := s.close(); err != nil {
-		return fmt.Errorf("close split %q of source %q: %w", s.id, s.in.table, err)
+		return fmt.Errorf("close split %q of source %q: %w", s.id, s.in.label, err)
 	}
 	return nil
 }
