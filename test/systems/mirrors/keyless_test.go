@@ -12,8 +12,8 @@ import (
 
 // While a job copies a table without a key, the table's changes wait in a spool, and the other tables advance.
 func TestChangesDuringACopyWithoutAKey(t *testing.T) {
+	t.Parallel() // The rig's time limit must not include the wait for this test's turn.
 	r := newMirrorRig(t, servertest.StartPostgres(t))
-	t.Parallel()
 	const sums = "select n % 3 as k, count(*) as lines, sum(n) as total from app.log group by 1"
 	r.options, r.more = ", change_time_column = 'at'", "create materialized view beat as select max(id) from shop.a;"
 	r.create("app.a")
