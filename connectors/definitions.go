@@ -42,6 +42,9 @@ type Definitions struct {
 type Defaults struct {
 	Settings
 	SearchPath []string `json:"search_path,omitempty"`
+	// Imposed has the schemas on SearchPath that the database's owner may have put there without owning them.
+	// The job's script must name a table in one of them with its schema.
+	Imposed []string `json:"imposed,omitempty"`
 	// Denied lists, for the owners of definitions, the matching tables and views of which they may
 	// not read all rows and columns.
 	Denied map[string][]TableName `json:"denied,omitempty"`

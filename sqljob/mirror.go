@@ -64,7 +64,7 @@ func (c *compiler) checkHidesNoTable(view *relation) error {
 	isTable := func(r *namespace.Relation) bool {
 		return r.Kind == namespace.Table || (r.Kind == namespace.CopiedTable && (r.Target == bare || r.Target == inPublic))
 	}
-	scope := namespace.Scope{Path: []string{c.Outline.Job}, Sees: isTable}
+	scope := namespace.Scope{Path: c.names.DefaultPath, Sees: isTable}
 	t, _ := c.names.Resolve(scope, []plan.Identifier{{Name: view.name, Quoted: true}}) // no statement has an ambiguous name
 	id := plan.MaterializedRelation.ID(view.name)
 	if t == nil || slices.ContainsFunc(c.Earlier.Relations, func(r *plan.Relation) bool { return r.ID == id }) {

@@ -28,6 +28,7 @@ order by id`
 
 func (l *definitionLister) defaults(ctx context.Context, all []connectors.Definition) (connectors.Defaults, error) {
 	d := connectors.Defaults{SearchPath: pathOf(l.db).schemas, Denied: map[string][]connectors.TableName{}}
+	d.Imposed = pathOf(l.db).imposed
 	d.Settings = ownSettingsOf(l.db).unusual()
 	var owners []string
 	for _, definition := range all {

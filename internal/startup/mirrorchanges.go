@@ -94,12 +94,11 @@ func CurrencyCheck(p *plan.Plan, name string) func(context.Context) bool {
 func HasSameDefaults(ctx context.Context, env *Env, p *plan.Plan, name string) bool {
 	m, was := p.Node(name).Impl.(*mirror.Mirror), p.MirrorOf(name)
 	db, ok := m.From.(connectors.Configurable)
-	if !ok || !usesSettings(env.Job.Outline, m) {
+	if !ok || !usesDefinitions(env.Job.Outline, m) {
 		return true
 	}
 	now, path, err := db.Settings(ctx)
-	hasSamePath := slices.Equal(path, was.SearchPath) || !usesDefinitions(env.Job.Outline, m)
-	return err == nil && hasSamePath && plan.Hash(now) == plan.Hash(was.Settings)
+	return err == nil && slices.Equal(path, was.SearchPath) && plan.Hash(now) == plan.Hash(was.Settings)
 }
 
 // uses holds the listed objects to which the plan.Uses of all queries refer in one mirror.

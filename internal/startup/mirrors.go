@@ -146,24 +146,20 @@ func (p *mirrorPlanner) describe(ctx context.Context, m *mirror.Mirror, tables [
 	return now, err
 }
 
-// usesDefinitions reports whether statements may use the definitions and the search path of a mirror's database.
+// usesDefinitions reports whether statements may use the definitions and the settings of a mirror's database. It
+// returns false only for a job that does nothing but copy tables.
 func usesDefinitions(outline *plan.Plan, m *mirror.Mirror) bool {
-	return m.IsOnDemand() || outline.TakesRequests()
-}
-
-// usesSettings is like usesDefinitions for its other settings, which also apply to the statements of the script.
-func usesSettings(outline *plan.Plan, m *mirror.Mirror) bool {
-	return usesDefinitions(outline, m) || slices.ContainsFunc(outline.Nodes, func(n *plan.Node) bool {
+	return m.IsOnDemand() || slices.ContainsFunc(outline.Nodes, func(n *plan.Node) bool {
 		_, isMirror := n.Impl.(*mirror.Mirror)
 		return !isMirror
 	})
 }
 
-// settingsOf returns the settings of a database whose definitions the job does not use.
+// settingsOf returns the settings of a database that has no definitions, or none that the job uses.
 func (p *mirrorPlanner) settingsOf(ctx context.Context, m *mirror.Mirror) (connectors.Settings, error) {
 	db, ok := m.From.(connectors.Configurable)
 	switch {
-	case !ok || !usesSettings(p.env.Job.Outline, m):
+	case !ok || !usesDefinitions(p.env.Job.Outline, m):
 		return connectors.Settings{}, nil
 	case p.unreachable[m.Name] != nil:
 		return p.was.MirrorOf(m.Name).Settings, nil

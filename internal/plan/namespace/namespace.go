@@ -70,6 +70,8 @@ type Catalog struct {
 	Job       string
 	Schemas   []string // sorted
 	Relations []*Relation
+	// DefaultPath is the search path of the script, and of a session that has not chosen one.
+	DefaultPath []string
 
 	// defaults has public, and the schema of each mirror that has no other, as is usual in MySQL.
 	defaults     []string
@@ -84,6 +86,7 @@ type Catalog struct {
 func Of(p *plan.Plan, others map[string]Kind) *Catalog {
 	c := &Catalog{Job: p.Job, Schemas: []string{Public, p.Job}, defaults: []string{Public},
 		byName: map[string][]*Relation{}, byTarget: map[plan.Target]*Relation{}, shadowing: map[plan.Target]bool{}}
+	c.DefaultPath = plan.DefaultPath(p.Defaults())
 	for i := range p.Script {
 		c.addStatement(&p.Script[i])
 	}

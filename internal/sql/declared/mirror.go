@@ -13,6 +13,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/parser"
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/plan/mirror"
+	"github.com/sabot-stream/sabot/internal/plan/namespace"
 	"github.com/sabot-stream/sabot/internal/sql/frontend"
 )
 
@@ -104,6 +105,34 @@ func TableNameOf(name []parser.Ident) (table connectors.TableName) {
 type ListedTable struct {
 	*Table
 	Excluded []plan.ExcludedColumn // the columns that Table lacks
+}
+
+// Names returns the tables of the mirror's database, with its search path, for a query outside of a job. It
+// does I/O, but changes nothing.
+func (m *Mirror) Names(ctx context.Context, env connectors.Env) (*namespace.Catalog, error) {
+	planner, err := mirror.New(m.Name, m.From, m.To, m.Options)
+	if err != nil {
+		return nil, err
+	}
+	ctx = dryrun.With(ctx, nil)
+	req := connectors.TablesRequest{Env: env, Mirror: m.Name, Matches: planner.Matches}
+	listed, err := m.From.Tables(ctx, req)
+	if err != nil {
+		return nil, err
+	}
+	described := plan.Mirror{Name: m.Name}
+	for _, t := range listed {
+		described.Tables = append(described.Tables, plan.MirrorTable{Schema: t.Name.Schema, Table: t.Name.Table})
+	}
+	if definer, ok := m.From.(connectors.Definer); ok {
+		req.Matches = planner.MatchesDefinition
+		definitions, err := definer.Definitions(ctx, req, nil)
+		if err != nil {
+			return nil, err
+		}
+		described.Defaults = definitions.Defaults
+	}
+	return namespace.Of(&plan.Plan{Mirrors: []plan.Mirror{described}}, nil), nil
 }
 
 // ListTable finds a table in the mirror's database, for a query outside of a job. It does I/O, but

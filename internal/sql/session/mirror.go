@@ -1,6 +1,7 @@
 package session
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -16,6 +17,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/parser"
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/plan/mirror"
+	"github.com/sabot-stream/sabot/internal/plan/namespace"
 	"github.com/sabot-stream/sabot/internal/sql/algebra"
 	"github.com/sabot-stream/sabot/internal/sql/binder"
 	"github.com/sabot-stream/sabot/internal/sql/declared"
@@ -59,19 +61,16 @@ func (s *snapshot) tableOfOnlyMirror(name []parser.Ident, missing error) (binder
 		return binder.Entry{}, missing
 	}
 	m := slices.Collect(maps.Values(s.db.mirrors))[0]
-	table := declared.TableNameOf(name)
-	if _, err := s.listTable(m, table); errors.Is(err, mirror.ErrNoTable) {
-		return binder.Entry{}, missing
+	names, err := fetch(s.execution, m, func() (*namespace.Catalog, error) { return m.Names(s.ctx, s.env()) })
+	if err != nil {
+		s.check(0)
+		return binder.Entry{}, s.inputFailed(fmt.Sprintf("the mirror %q", m.Name), err)
 	}
-	return s.tableIn(m, table)
-}
-
-// listTable asks the database of a mirror for a table, once for each statement.
-func (s *snapshot) listTable(m *declared.Mirror, table connectors.TableName) (declared.ListedTable, error) {
-	return fetch(s.execution, [2]any{m, table}, func() (declared.ListedTable, error) {
-		s.watch(always)
-		return m.ListTable(s.ctx, s.env(), table)
-	})
+	r, err := names.Resolve(namespace.Scope{Path: names.DefaultPath}, parser.Identifiers(name))
+	if r == nil {
+		return binder.Entry{}, cmp.Or(err, missing)
+	}
+	return s.tableIn(m, connectors.TableName{Schema: r.Schema, Table: r.Name})
 }
 
 func (s *snapshot) tableIn(m *declared.Mirror, table connectors.TableName) (entry binder.Entry, err error) {
@@ -79,7 +78,10 @@ func (s *snapshot) tableIn(m *declared.Mirror, table connectors.TableName) (entr
 	if err := s.checkFollowable(input); err != nil {
 		return entry, err
 	}
-	t, err := s.listTable(m, table)
+	t, err := fetch(s.execution, [2]any{m, table}, func() (declared.ListedTable, error) {
+		s.watch(always)
+		return m.ListTable(s.ctx, s.env(), table)
+	})
 	if err != nil {
 		s.check(0)
 		return entry, s.inputFailed(input, err)
