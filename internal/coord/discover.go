@@ -191,7 +191,7 @@ func (d *Driver) giveUp(ctx context.Context, source string, err error, since *ti
 	case since.IsZero():
 		*since = now
 	case now.Sub(*since) >= limit:
-		err = fmt.Errorf("source %q: %w", checkpoint.TableReadBy(d.Manifest(), source), err)
+		err = fmt.Errorf("source %q: %w", checkpoint.LabelOf(d.Manifest(), source), err)
 		if !base.IsDamaged(err) {
 			err = base.WithKind(base.Invalid, err)
 		}
@@ -354,7 +354,7 @@ func (m *Machine) handleMissing(src *pb.Source, missing []*pb.Split, now time.Ti
 			err := fmt.Errorf("split %q of source %q no longer exists, but had not been read to its end: its rows "+
 				"after position %q are lost (%d rows had been read). To continue without them, allow the source to "+
 				"lose rows with on_loss = 'skip'",
-				s.Id, checkpoint.TableReadBy(m.manifest, src.Name), s.Position, s.Rows)
+				s.Id, checkpoint.LabelOf(m.manifest, src.Name), s.Position, s.Rows)
 			m.failSource(src.Name, base.WithKind(base.Invalid, err), "input is lost")
 			return
 		}

@@ -65,7 +65,7 @@ func TestMachineDiscovery(t *testing.T) {
 
 func TestMachineMissingSplit(t *testing.T) {
 	r := newLiveRig(t)
-	r.m.manifest.Sources[0].Table = "orders" // as if an edit had added the source
+	r.m.manifest.Described = []*pb.Described{{Name: "src", Owner: "orders"}} // as if an edit had added the source
 	r.discover()
 	r.want() // its reader may be about to report that it has read everything
 	r.wait(missingTimeout)

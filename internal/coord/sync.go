@@ -195,7 +195,7 @@ func (m *Machine) stepOfRound(round uint64) string {
 	if manifest.Transaction != nil && manifest.Epoch >= m.rounds.epoch {
 		why := "the job is reading the rest of a source transaction"
 		if sources := manifest.Transaction.Sources; len(sources) > 0 {
-			why += " in the log of " + checkpoint.TableReadBy(manifest, sources[0])
+			why += " in the log of " + checkpoint.LabelOf(manifest, sources[0])
 		}
 		return why
 	}
@@ -225,7 +225,7 @@ func (m *Machine) failingListings(now time.Time) []ListingOutage {
 func (m *Machine) sourceOutages(unlisted []ListingOutage) Outages {
 	all := Outages{}
 	add := func(source, cause string) {
-		all[source] = fmt.Sprintf("source %s is unreachable: %s", checkpoint.TableReadBy(m.manifest, source), cause)
+		all[source] = fmt.Sprintf("source %s is unreachable: %s", checkpoint.LabelOf(m.manifest, source), cause)
 	}
 	for _, w := range m.members {
 		for _, o := range w.observed.load.GetOutages() {
@@ -255,7 +255,7 @@ func (m *Machine) copyDelay() string {
 // unreadSource describes a source that has yet to reach the end of the open round, or returns "".
 func (m *Machine) unreadSource() string {
 	for _, w := range m.members {
-		source := checkpoint.TableReadBy(m.manifest, w.progress.GetBehind())
+		source := checkpoint.LabelOf(m.manifest, w.progress.GetBehind())
 		if source == "" {
 			continue
 		}
@@ -266,7 +266,7 @@ func (m *Machine) unreadSource() string {
 		return fmt.Sprintf("source %s is being read", source)
 	}
 	if sources := slices.Sorted(maps.Keys(m.rounds.unlisted)); len(sources) > 0 {
-		return fmt.Sprintf("source %s is being listed", checkpoint.TableReadBy(m.manifest, sources[0]))
+		return fmt.Sprintf("source %s is being listed", checkpoint.LabelOf(m.manifest, sources[0]))
 	}
 	return ""
 }

@@ -84,8 +84,8 @@ func subjectsOf(p *plan.Plan) subjects {
 // be nil.
 func (s subjects) of(n, result *plan.Node) subject {
 	name := n.Label()
-	if r := s.relations[n.Name]; r != nil && r.Name != "" {
-		name = r.Name
+	if r := s.relations[n.Name]; r != nil && cmp.Or(r.Name, r.File) != "" {
+		name = cmp.Or(r.Name, r.File)
 	} else if n.Source != nil {
 		name = n.TableName()
 	}

@@ -206,7 +206,7 @@ func (r *reporter) view(n *plan.Node, x *result) {
 	for _, source := range r.plan.mainInputs(n, beginsBuild(r.plan)) {
 		if source.Source != nil && !r.plan.of(source).isWhole {
 			r.note(n, "", r.items[len(r.items)-1].Outcome, "it has the rows of %q from %s on, because that input cannot be "+
-				"read twice", source.TableName(), r.since())
+				"read twice", source.QualifiedName(), r.since())
 		}
 	}
 }

@@ -290,9 +290,9 @@ func (r *reporter) inputsOf(sink *plan.Node) (whole, continuing string) {
 		case n.Source == nil:
 			old = append(old, strconv.Quote(withoutNumber(r.plan.scanned(n).Label())))
 		case r.readsOldRows(n):
-			old = append(old, strconv.Quote(n.TableName()))
+			old = append(old, strconv.Quote(n.QualifiedName()))
 		default:
-			current = append(current, strconv.Quote(n.TableName()))
+			current = append(current, strconv.Quote(n.QualifiedName()))
 		}
 	}
 	list := func(names []string) string {

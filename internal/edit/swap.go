@@ -108,7 +108,7 @@ func beginsBuild(p *merged) func(*plan.Node) bool {
 func (m *merger) lostInput(p *merged, s *plan.Node, successor *result) string {
 	for _, source := range m.neededInput(p, s, successor) {
 		if why := m.facts.Expired[source.Name]; why != "" {
-			return fmt.Sprintf("the rows that it has read from source %q: %s", source.TableName(), why)
+			return fmt.Sprintf("the rows that it has read from source %q: %s", source.QualifiedName(), why)
 		}
 	}
 	return ""

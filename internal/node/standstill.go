@@ -41,7 +41,7 @@ func checkProgress(s *starter, o Outcome, d *deadline) error {
 	return base.WithKind(base.Retry, fmt.Errorf("the invocation has read no new change from the database of %q in %s, "+
 		"probably because one transaction takes longer to read. Raise the function's timeout, or run the job once with "+
 		"sabot run --until-idle --take-over and the same bucket. Nothing is lost",
-		p.TableReadBy(source), r.took.Round(time.Second)))
+		p.QualifiedNameOf(source), r.took.Round(time.Second)))
 }
 
 // reading describes how far an invocation has got in its input.

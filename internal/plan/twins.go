@@ -13,6 +13,23 @@ func (n *Node) TableName() string {
 	return cmp.Or(n.Source.Table, n.Name)
 }
 
+// QualifiedName is like TableName, but for messages: a table of a mirror is named mirror.schema.table, which
+// --resnapshot accepts too.
+func (n *Node) QualifiedName() string {
+	if n.Source != nil && n.Mirror != nil && n.Mirror.Role == MirrorQuery {
+		return n.Mirror.Name + "." + n.Mirror.Schema + "." + n.Mirror.Table
+	}
+	return n.TableName()
+}
+
+// QualifiedNameOf is like TableReadBy, but returns the source's Node.QualifiedName.
+func (p *Plan) QualifiedNameOf(source string) string {
+	if n := p.Node(source); n != nil {
+		return n.QualifiedName()
+	}
+	return source
+}
+
 // SetTable sets SourceSpec.Table if n is a source. It copies the spec, which other plans may share.
 func (n *Node) SetTable(table string) {
 	if n.Source != nil && n.Source.Table != table {

@@ -107,7 +107,7 @@ func (b *Builder) describeSource(n *plan.Node) error {
 }
 
 func sourceMistake(n *plan.Node, err error) error {
-	subject := fmt.Sprintf("source %q", n.TableName())
+	subject := fmt.Sprintf("source %q", n.QualifiedName())
 	return base.WithKind(base.Invalid, &NodeError{At: n.At, Subject: subject, Reason: err.Error()})
 }
 

@@ -181,7 +181,7 @@ func (a *analysis) findChangedColumns() (all []*pb.Rejection) {
 			} else if slices.ContainsFunc(excludedFrom(a.input.Plan, source.Node), isThisColumn) {
 				change = "has been excluded"
 			}
-			text := fmt.Sprintf("column %q of table %q %s", f.Name, source.Node.TableName(), change)
+			text := fmt.Sprintf("column %q of table %q %s", f.Name, source.Node.QualifiedName(), change)
 			all = append(all, &pb.Rejection{Operator: was.Name, Cause: cause, Column: f.Name, Error: text})
 		}
 	}
@@ -207,7 +207,7 @@ func (a *analysis) findChangedColumns() (all []*pb.Rejection) {
 func (a *analysis) findLostNames() (all []*pb.Rejection) {
 	for _, source := range a.input.Sources {
 		if was, _ := a.continuedCapture(source); was != nil && a.facts.Stored.HasLostName(was, a.Plan) {
-			text := fmt.Sprintf("a rename has replaced table %q or one of its columns", source.Node.TableName())
+			text := fmt.Sprintf("a rename has replaced table %q or one of its columns", source.Node.QualifiedName())
 			all = append(all, checkpoint.NewRejection(was.Name, pb.Rejection_CHANGED_TABLE, text))
 		}
 	}
@@ -232,7 +232,7 @@ func (a *analysis) findRelabeledColumns() (all []*pb.Rejection) {
 			if !exists || was.ColumnIndex(f.Name) < 0 || !losesLabel(f.Type, now[0].Type) {
 				continue
 			}
-			text := fmt.Sprintf("the labels of column %q of table %q have changed", f.Name, source.Node.TableName())
+			text := fmt.Sprintf("the labels of column %q of table %q have changed", f.Name, source.Node.QualifiedName())
 			all = append(all, &pb.Rejection{Operator: was.Name, Cause: pb.Rejection_RETYPED_COLUMN, Column: f.Name,
 				Error: text})
 		}

@@ -101,7 +101,7 @@ func describe(ctx context.Context, env *Env, r describeInput, inferred func(stri
 }
 
 func describeError(n *plan.Node, err error) error {
-	return fmt.Errorf("source %q (%s): %w", n.TableName(), n.At, connectors.OfSource(n.Impl).Advise(err, n.TableName()))
+	return fmt.Errorf("source %q (%s): %w", n.QualifiedName(), n.At, connectors.OfSource(n.Impl).Advise(err, n.QualifiedName()))
 }
 
 // describe adds sources that an edit reads from the beginning to the input.
@@ -220,7 +220,7 @@ func knownWithArchive(ctx context.Context, store *checkpoint.Store, manifest *pb
 
 // request returns the request that describes a source. known may be nil.
 func (d *inputDescriber) request(n *plan.Node, known *connectors.Known) connectors.DescribeRequest {
-	d.req.Starting, d.req.SkipLost, d.req.Warn = true, n.Source.SkipLost, d.env.warnOf(n.TableName())
+	d.req.Starting, d.req.SkipLost, d.req.Warn = true, n.Source.SkipLost, d.env.warnOf(n.QualifiedName())
 	d.req.Source = n.TableName()
 	req := d.req
 	req.Known = known
@@ -240,9 +240,9 @@ func (d *inputDescriber) source(ctx context.Context, n *plan.Node, req connector
 		case known == nil || known.Schema == nil:
 			return Source{}, err
 		case d.replays: // a replay does not need the input that the job has finished
-			d.env.Notice(fmt.Sprintf("Source %q keeps its committed columns: %v", n.TableName(), err))
+			d.env.Notice(fmt.Sprintf("Source %q keeps its committed columns: %v", n.QualifiedName(), err))
 		case base.KindOf(err) == base.Retry: // a resumed run can start during a source outage
-			d.env.Notice(fmt.Sprintf("Source %q cannot be reached yet: %v", n.TableName(), err))
+			d.env.Notice(fmt.Sprintf("Source %q cannot be reached yet: %v", n.QualifiedName(), err))
 		default:
 			return Source{}, err
 		}
@@ -324,11 +324,11 @@ func (d *inputDescriber) tables(ctx context.Context, in *Input) (errs []error) {
 			continue
 		}
 		known := knownTable(d.was, n)
-		req.Warn = d.env.warnOf(n.TableName())
+		req.Warn = d.env.warnOf(n.QualifiedName())
 		req.Source = n.TableName()
 		columns, version, err := n.Impl.(connectors.Table).Describe(ctx, req)
 		if base.KindOf(err) == base.Retry && known != nil {
-			d.env.Notice(fmt.Sprintf("The table of %q cannot be reached yet: %v", n.TableName(), err))
+			d.env.Notice(fmt.Sprintf("The table of %q cannot be reached yet: %v", n.QualifiedName(), err))
 			now.Nodes = append(now.Nodes, known)
 			continue
 		}

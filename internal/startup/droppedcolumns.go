@@ -41,7 +41,7 @@ func (a *analysis) findDroppedColumns() (all []*pb.Rejection) {
 		isInUse := false
 		for _, f := range known.Fields() {
 			if source.hasLost(f.Name) {
-				text := fmt.Sprintf("column %q of table %q has been dropped", f.Name, source.Node.TableName())
+				text := fmt.Sprintf("column %q of table %q has been dropped", f.Name, source.Node.QualifiedName())
 				r := &pb.Rejection{Operator: name, Cause: pb.Rejection_DROPPED_COLUMN, Column: f.Name, Error: text}
 				lost = append(lost, r)
 				isInUse = isInUse || was.ColumnIndex(f.Name) >= 0

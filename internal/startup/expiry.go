@@ -100,7 +100,7 @@ func lostByStartingOver(ctx context.Context, env *Env, intent Intent, p *plan.Pl
 		}
 		for _, source := range sourcesOfState(stored, r.Operator) {
 			if why := whyExpired(source); why != "" {
-				lost = append(lost, fmt.Sprintf("%s depends on rows of source %q: %s", subject, source.TableName(), why))
+				lost = append(lost, fmt.Sprintf("%s depends on rows of source %q: %s", subject, source.QualifiedName(), why))
 				break
 			}
 		}

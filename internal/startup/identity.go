@@ -55,7 +55,7 @@ func (a *analysis) compareSources() error {
 			continue
 		}
 		name, caps := n.Spec.Name, connectors.OfSource(n.Spec.Impl)
-		table := n.Spec.TableName()
+		table := n.Spec.QualifiedName()
 		info := a.input.source(name)
 		next := connectors.IdentityOf(info.Schema)
 		err := info.recorded.Compare(info.found, n.Out.Columns)

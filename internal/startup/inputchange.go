@@ -89,9 +89,9 @@ func (a *analysis) noticeAddedColumns(manifest *pb.Manifest) {
 			case was[n.Spec.Name].HasField(f.Name), !now[n.Spec.Name].HasField(f.Name): // the planner adds some
 			case n.Spec.Source.Capture != nil:
 				a.notice("The table of source %q has a new column %q. To read it, "+
-					"start the job with --resnapshot %[1]s.", n.Spec.TableName(), f.Name)
+					"start the job with --resnapshot %[1]s.", n.Spec.QualifiedName(), f.Name)
 			default:
-				added = append(added, fmt.Sprintf("%q of source %q", f.Name, n.Spec.TableName()))
+				added = append(added, fmt.Sprintf("%q of source %q", f.Name, n.Spec.QualifiedName()))
 			}
 		}
 	}

@@ -141,8 +141,8 @@ func (in Intent) sourcesToResnapshot(p *plan.Plan, last *pb.Manifest) ([]string,
 			continue
 		}
 		if n.IsMirrorCatalog() || capturesTable(n, last) {
-			if !slices.Contains(tables, n.TableName()) {
-				tables = append(tables, n.TableName())
+			if !slices.Contains(tables, n.QualifiedName()) {
+				tables = append(tables, n.QualifiedName())
 			}
 			names = append(names, n.Name)
 		}
@@ -150,7 +150,7 @@ func (in Intent) sourcesToResnapshot(p *plan.Plan, last *pb.Manifest) ([]string,
 	for _, name := range asked {
 		if !slices.Contains(names, name) {
 			return nil, base.WithKind(base.Invalid, fmt.Errorf("--resnapshot %s: the job has no source of this name that "+
-				"captures a database table; it has %s", p.TableReadBy(name), cmp.Or(strings.Join(tables, ", "), "none")))
+				"captures a database table; it has %s", p.QualifiedNameOf(name), cmp.Or(strings.Join(tables, ", "), "none")))
 		}
 	}
 	if in.StartOver {

@@ -408,7 +408,9 @@ func resolveResnapshots(names []string, outline *plan.Plan, last *pb.Manifest) (
 	}
 	all := slices.Clone(names)
 	for i, name := range names {
-		name = withMirrorName(was, name)
+		if name, err = withMirrorName(was, name); err != nil {
+			return nil, err
+		}
 		all[i] = name
 		m, table := mirrorOf(outline, name)
 		if m == "" {
@@ -431,31 +433,44 @@ func resolveResnapshots(names []string, outline *plan.Plan, last *pb.Manifest) (
 }
 
 // withMirrorName returns an argument of --resnapshot with the name of a mirror as its prefix, if it names a table
-// as the database of exactly one mirror does. Otherwise it returns the argument.
-func withMirrorName(p *plan.Plan, name string) string {
-	if m, _ := mirrorOf(p, name); m != "" {
-		return name
-	}
+// as the mirror's database does. It fails if several tables have that name, and returns any other argument as it is.
+func withMirrorName(p *plan.Plan, name string) (string, error) {
 	for _, n := range p.Nodes {
 		if n.Source != nil && (n.Name == name || n.TableName() == name) {
-			return name
+			return name, nil
 		}
 	}
 	for _, s := range p.Script {
 		if s.Declares == name { // The plan lacks its source if only failed results read it.
-			return name
+			return name, nil
 		}
 	}
+	unquoted := strings.ReplaceAll(name, `"`, "")
 	var found []string
 	for _, m := range p.Mirrors {
-		if _, err := mirror.FindDotted(m, name); err == nil {
-			found = append(found, m.Name+"."+name)
+		for _, t := range slices.Concat(m.Views, m.Tables) {
+			full := m.Name + "." + t.Name()
+			if !t.Dropped && (t.Table == unquoted || t.Name() == unquoted) && !slices.Contains(found, full) {
+				found = append(found, full)
+			}
 		}
 	}
-	if len(found) != 1 {
-		return name
+	// As in a statement, sales.orders means the schema sales, even if a mirror has that name too.
+	hasSchema := len(found) > 0 && strings.Count(name, ".") == 1
+	if m, table := mirrorOf(p, name); m != "" && !hasSchema {
+		if _, err := mirror.FindDotted(p.MirrorOf(m), table); err == nil { // The table's name may contain quotes.
+			return name, nil
+		}
+		return unquoted, nil
 	}
-	return found[0]
+	switch len(found) {
+	case 0:
+		return name, nil
+	case 1:
+		return found[0], nil
+	}
+	return "", base.WithKind(base.Invalid, fmt.Errorf("--resnapshot %s: several tables have this name: write --resnapshot %s",
+		name, strings.Join(found, " or --resnapshot ")))
 }
 
 // listedSource returns the description of a mirrored table that the start has listed.

@@ -116,7 +116,7 @@ func (c *reconciler) changed(n *planner.Node) error {
 		remedy := ""
 		if c.copiesTable(n) {
 			source := c.graph.Plan.SourcesOf(n.Spec)[0]
-			remedy = fmt.Sprintf(" To write them again, start the job with --resnapshot %s.", source.TableName())
+			remedy = fmt.Sprintf(" To write them again, start the job with --resnapshot %s.", source.QualifiedName())
 		}
 		c.env.Notice(fmt.Sprintf("Sink %q: %s gets only the rows from now on, because the job has no copy of the "+
 			"earlier rows.%s", name, placeOf(n.Spec), remedy))

@@ -141,7 +141,7 @@ func explainRenames(job Job, d describer, mirrors []plan.Mirror, err error) erro
 				id, _ := recorded.IDOf(column.Name)
 				if id == f.ID && len(f.Path) == 1 && !known.Schema.HasField(f.Path[0]) {
 					err = fmt.Errorf("%w\nSource %q has renamed a column to %q, which the job still knows as %q: use "+
-						"that name", err, n.TableName(), f.Path[0], column.Name)
+						"that name", err, n.QualifiedName(), f.Path[0], column.Name)
 				}
 			}
 		}
@@ -229,7 +229,7 @@ func (d *describer) describe(n *plan.Node) (schema *arrow.Schema, err error) {
 		}
 	}
 	if d.failure == nil {
-		d.failed, d.failure = n, fmt.Errorf("source %q (%s): %w", n.TableName(), n.At, err)
+		d.failed, d.failure = n, fmt.Errorf("source %q (%s): %w", n.QualifiedName(), n.At, err)
 	}
 	return nil, err
 }

@@ -209,9 +209,9 @@ func (a *analysis) resnapshot() {
 		split.Position = string(connectors.DistrustRows(impl, connectors.Position(split.Position)))
 		if c := impl.Capabilities().Capture; c.ChangesOnly || c.InsertsOnly {
 			a.thenNotice("Source %q continues with its table as it is now. "+
-				"Changes missing from the log are skipped.", a.Plan.TableReadBy(name))
+				"Changes missing from the log are skipped.", a.Plan.QualifiedNameOf(name))
 		} else {
-			a.thenNotice("Taking a new snapshot of source %q.", a.Plan.TableReadBy(name))
+			a.thenNotice("Taking a new snapshot of source %q.", a.Plan.QualifiedNameOf(name))
 			a.Manifest.Copying = checkpoint.WithCopy(a.Manifest.Copying, name)
 		}
 	}

@@ -51,7 +51,7 @@ func Preview(ctx context.Context, w io.Writer, f PreviewFlags, env connectors.En
 	if err != nil {
 		// The types usually explain a mistake in the plan.
 		for _, name := range slices.Sorted(maps.Keys(inputs)) {
-			fmt.Fprintf(w, "source %q\n  %s\n", name, typesOf(inputs[name].Schema))
+			fmt.Fprintf(w, "source %q\n  %s\n", p.QualifiedNameOf(name), typesOf(inputs[name].Schema))
 		}
 		return err
 	}
@@ -71,7 +71,8 @@ func Preview(ctx context.Context, w io.Writer, f PreviewFlags, env connectors.En
 				graph.DescribeMirror(op.name))
 			continue
 		}
-		fmt.Fprintf(w, "%s %q: %s\n", op.kind, op.name, english.Plural(outputs[op.last.Spec.ID].count, "row", ""))
+		fmt.Fprintf(w, "%s %q: %s\n", op.kind, graph.UserNames().Of(op.name),
+			english.Plural(outputs[op.last.Spec.ID].count, "row", ""))
 		columns, changelog := op.last.Out.Columns, op.last.Out.Changelog
 		if op.last.Spec.Sink != nil {
 			columns, changelog = op.last.In[0].Columns, false
@@ -125,7 +126,7 @@ func (f PreviewFlags) sample(ctx context.Context, env connectors.Env, p *plan.Pl
 				}
 			}
 			if err != nil {
-				return fmt.Errorf("source %q: %w", name, err)
+				return fmt.Errorf("source %q: %w", p.QualifiedNameOf(name), err)
 			}
 			mu.Lock()
 			defer mu.Unlock()

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -137,11 +138,15 @@ func (c Command) selectRelations(manifest *pb.Manifest) (tables []verify.Table, 
 	if err != nil {
 		return nil, nil, err
 	}
-	isKnown := map[string]bool{}
+	unquoted := func(name string) string { return strings.ReplaceAll(name, `"`, "") }
+	isWanted, isKnown := map[string]bool{}, map[string]bool{}
+	for _, name := range c.Table {
+		isWanted[unquoted(name)] = true
+	}
 	isSelected := func(names ...string) (ok bool) {
 		for _, name := range names {
-			isKnown[name] = true
-			ok = ok || slices.Contains(c.Table, name)
+			isKnown[unquoted(name)] = true
+			ok = ok || isWanted[unquoted(name)]
 		}
 		return ok || len(c.Table) == 0
 	}
@@ -161,7 +166,7 @@ func (c Command) selectRelations(manifest *pb.Manifest) (tables []verify.Table, 
 			"copies tables or views to a destination", manifest.Job))
 	}
 	for _, name := range c.Table {
-		if !isKnown[name] {
+		if !isKnown[unquoted(name)] {
 			return nil, nil, base.WithKind(base.Invalid, fmt.Errorf("--table %s: job %q mirrors no table of this name, "+
 				"and has no such materialized view", name, manifest.Job))
 		}

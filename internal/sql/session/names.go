@@ -322,6 +322,11 @@ func (x *execution) explainMissing(ctx context.Context, job string, name []parse
 			views = append(views, r.Target.Name)
 		}
 	}
+	unseen, _ := c.Resolve(namespace.Scope{Path: x.searchPath()}, parser.Identifiers(name))
+	if unseen != nil && unseen.Kind == namespace.CopiedTable && x.grants.Covers(job) {
+		return problem(sqlstate.UndefinedTable, "mirror %q copies table %s.%s to its destination, so only a materialized "+
+			"view can read it here", unseen.Target.Mirror, unseen.Schema, unseen.Name)
+	}
 	switch hint := cmp.Or(c.Elsewhere(c.Scope(), id), base.DidYouMean(id.Name, all)); {
 	case schema == job:
 		return problem(sqlstate.UndefinedTable, "job %s has no view %q among %q%s", job, id.Name, views, hint)
