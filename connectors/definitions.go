@@ -50,7 +50,7 @@ type Defaults struct {
 	Denied map[string][]TableName `json:"denied,omitempty"`
 	// Shadowing lists the relations that precede another of the same name on the search path, or on the path
 	// of a function. They need not match the mirror. It also lists the relations outside the mirror whose
-	// names match a mirrored relation when case is ignored.
+	// names match a mirrored relation, at least when case is ignored.
 	Shadowing []TableName `json:"shadowing,omitempty"`
 	// UserSchemas lists the schemas that "$user" may mean in the path of a function: those with the name of the
 	// job's user, or of the owner of a definition. It is empty if no such path has "$user".

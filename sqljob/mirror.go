@@ -60,12 +60,14 @@ func (s *Script) isMirrored(name []parser.Ident) bool {
 // begin to read the view. If a migration adds such a table later, the view keeps the name. Only the script
 // has names for a table that a mirror copies, so a view may take the name of one that is not read by that name.
 func (c *compiler) checkHidesNoTable(view *relation) error {
-	bare, inPublic := c.names.earlier[plan.ListOf(view.name)], c.names.earlier[plan.ListOf(namespace.Public, view.name)]
-	isTable := func(r *namespace.Relation) bool {
-		return r.Kind == namespace.Table || (r.Kind == namespace.CopiedTable && (r.Target == bare || r.Target == inPublic))
+	isTable := func(r *namespace.Relation) bool { return r.Kind == namespace.Table }
+	name := []plan.Identifier{{Name: view.name, Quoted: true}}
+	t, _ := c.names.ResolveInScript(isTable, name) // no statement has an ambiguous name
+	for _, spelling := range []plan.NameList{plan.ListOf(view.name), plan.ListOf(namespace.Public, view.name)} {
+		if bound := c.names.earlier[spelling]; bound.Mirror != "" {
+			t = cmp.Or(t, c.names.Find(bound))
+		}
 	}
-	scope := namespace.Scope{Path: c.names.DefaultPath, Sees: isTable}
-	t, _ := c.names.Resolve(scope, []plan.Identifier{{Name: view.name, Quoted: true}}) // no statement has an ambiguous name
 	id := plan.MaterializedRelation.ID(view.name)
 	if t == nil || slices.ContainsFunc(c.Earlier.Relations, func(r *plan.Relation) bool { return r.ID == id }) {
 		return nil

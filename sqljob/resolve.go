@@ -91,7 +91,7 @@ func (c catalog) resolveInScript(name []parser.Ident) (plan.Target, error) {
 	if r, err := c.script.lookup(name); err == nil { // The script's own names never depend on a database.
 		return plan.Target{Name: r.name}, nil
 	}
-	scope := namespace.Scope{Path: c.names.DefaultPath, Sees: func(r *namespace.Relation) bool {
+	scope := namespace.Scope{Sees: func(r *namespace.Relation) bool {
 		// If the mirror is named like its job, the view orders can thus read the table shop.orders.
 		isItself := r.Target == plan.Target{Name: c.author().name}
 		return r.Statement == nil && !(isItself && c.script.isMirrored(name))
@@ -99,10 +99,6 @@ func (c catalog) resolveInScript(name []parser.Ident) (plan.Target, error) {
 	target, err := c.findTarget(scope, name)
 	if err == nil && target.Mirror == "" {
 		return target, nil
-	}
-	if err == nil && len(name) == 1 && slices.Contains(c.listings().MirrorOf(target.Mirror).Imposed, target.Schema) {
-		err = fmt.Errorf("the database's owner has put schema %[2]s on the search path, and could so choose which table "+
-			"the name %[1]s means: write %[2]s.%[1]s", target.Name, target.Schema)
 	}
 	spelling, schema := parser.Spelling(name), name[0].Normalized()
 	mayBeJob := len(name) == 2 && schema != namespace.Public && schema != c.Outline.Job && !c.script.isMirrored(name)
@@ -171,7 +167,13 @@ func (c catalog) findTarget(scope namespace.Scope, name []parser.Ident) (plan.Ta
 			return sees(r) && (r.Kind != namespace.CopiedTable || r.Target.Mirror == mirrorName)
 		}
 	}
-	r, err := c.names.Resolve(scope, parts)
+	var r *namespace.Relation
+	var err error
+	if c.author().client.IsFromClient() {
+		r, err = c.names.Resolve(scope, parts)
+	} else {
+		r, err = c.names.ResolveInScript(scope.Sees, parts)
+	}
 	// The first of three parts is otherwise ignored, but must not lead to another mirror's table.
 	if r != nil && (len(name) < 3 || !r.IsMirrored() || r.Target.Mirror == mirrorName || !c.script.isMirrored(name)) {
 		return r.Target, nil

@@ -194,8 +194,8 @@ func oidOf(d connectors.Definition) int64 {
 }
 
 // shadowingQuery returns the relations of the schemas in $1 that have a namesake in the
-// corresponding schema of $2. It adds those whose name in lower case could be taken for a relation in $3,
-// if they are in its schema or in one of $4.
+// corresponding schema of $2. It adds those that have the name of a relation in $3, in lower case,
+// if they are in its schema or in one of $4. The job may find that relation although its schema is not on the path.
 const shadowingQuery = `
 select json_build_object('schema', earlier, 'table', relname)::text
 from (select distinct earlier, c.relname from unnest($1::text[], $2::text[]) u(earlier, later)
@@ -207,8 +207,7 @@ from (select distinct earlier, c.relname from unnest($1::text[], $2::text[]) u(e
 	join pg_namespace a on a.nspname = lower(b.nspname)::name or a.nspname = any ($4::text[])
 	join pg_class c on c.relnamespace = a.oid and c.relname = lower(d.relname)::name
 	where d.oid = any ($3::bigint[]::oid[]) and c.oid <> all ($3::bigint[]::oid[])
-		and c.relkind in ('r', 'p', 'v', 'm', 'f', 'S')
-		and (d.relname <> lower(d.relname) or a.nspname = lower(b.nspname)::name and a.oid <> b.oid)) found
+		and c.relkind in ('r', 'p', 'v', 'm', 'f', 'S')) found
 order by earlier, relname`
 
 // maxPath bounds the schemas of one search path that are compared with each other.

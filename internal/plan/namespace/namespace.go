@@ -17,6 +17,7 @@ package namespace
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -70,15 +71,21 @@ type Catalog struct {
 	Job       string
 	Schemas   []string // sorted
 	Relations []*Relation
-	// DefaultPath is the search path of the script, and of a session that has not chosen one.
-	DefaultPath []string
 
 	// defaults has public, and the schema of each mirror that has no other, as is usual in MySQL.
 	defaults     []string
+	databases    []database
 	byName       map[string][]*Relation // in lower case
 	byTarget     map[plan.Target]*Relation
 	unmaintained []*Relation
 	shadowing    map[plan.Target]bool // as in connectors.Defaults
+}
+
+// database holds the rules by which the database of a mirror finds a name without a schema.
+type database struct {
+	mirror  string
+	path    []string // its search path, followed by public and by its only schema
+	imposed []string // as in connectors.Defaults
 }
 
 // Of returns the catalog of a plan, of which it uses the job's name, the script and the mirrors.
@@ -86,7 +93,6 @@ type Catalog struct {
 func Of(p *plan.Plan, others map[string]Kind) *Catalog {
 	c := &Catalog{Job: p.Job, Schemas: []string{Public, p.Job}, defaults: []string{Public},
 		byName: map[string][]*Relation{}, byTarget: map[plan.Target]*Relation{}, shadowing: map[plan.Target]bool{}}
-	c.DefaultPath = plan.DefaultPath(p.Defaults())
 	for i := range p.Script {
 		c.addStatement(&p.Script[i])
 	}
@@ -154,9 +160,12 @@ func (c *Catalog) addMirror(m plan.Mirror) {
 	for _, name := range m.Shadowing {
 		c.shadowing[plan.Target{Mirror: m.Name, Schema: name.Schema, Name: name.Table}] = true
 	}
+	path := plan.DefaultPath(m.Defaults)
 	if schemas = slices.Compact(schemas); len(schemas) == 1 {
 		c.defaults = append(c.defaults, schemas[0])
+		path = append(slices.Clip(path), schemas[0])
 	}
+	c.databases = append(c.databases, database{mirror: m.Name, path: path, imposed: m.Imposed})
 }
 
 func (c *Catalog) add(r *Relation) {
@@ -238,6 +247,53 @@ func (c *Catalog) Resolve(s Scope, name []plan.Identifier) (*Relation, error) {
 	return c.search(Scope{Sees: isOfMirror}, c.defaults, id)
 }
 
+// ResolveInScript is like Resolve for the job's script, which has no search path of its own. A name without a
+// schema means a relation of the job, or else the one that the database of a mirror would choose.
+func (c *Catalog) ResolveInScript(sees func(*Relation) bool, name []plan.Identifier) (*Relation, error) {
+	s := Scope{Path: []string{c.Job}, Sees: sees}
+	if len(name) > 1 {
+		return c.Resolve(s, name)
+	}
+	own := Scope{Path: s.Path, Sees: func(r *Relation) bool { return !r.IsMirrored() && s.sees(r) }}
+	if r, err := c.Resolve(own, name); r != nil || err != nil {
+		return r, err
+	}
+	var found []*Relation
+	var refusal error // Another mirror of the same database may have the table that this one lacks.
+	for _, db := range c.databases {
+		r, err := c.inDatabase(s, db, name[0])
+		if r != nil {
+			found = append(found, r)
+		}
+		refusal = cmp.Or(refusal, err)
+	}
+	found = prefer(found, func(r *Relation) bool { return r.Name == name[0].Name })
+	found = prefer(found, func(r *Relation) bool { return r.Kind != CopiedTable })
+	switch len(found) {
+	case 0:
+		return nil, refusal
+	case 1:
+		return found[0], nil
+	}
+	return nil, errSeveralMirrors(name[0].Name, found[0], found[1])
+}
+
+// inDatabase returns the relation that the database of a mirror would choose for a name without a schema, or nil.
+func (c *Catalog) inDatabase(s Scope, db database, id plan.Identifier) (*Relation, error) {
+	ofMirror := Scope{Sees: func(r *Relation) bool { return r.Target.Mirror == db.mirror && s.sees(r) }}
+	r, err := c.firstOnPath(ofMirror, db.path, id)
+	if r != nil && slices.Contains(db.imposed, r.Schema) {
+		return nil, fmt.Errorf("the database's owner has put schema %[2]s on the search path, and could so choose which "+
+			"table the name %[1]s means: write %[2]s.%[1]s", r.Name, r.Schema)
+	}
+	return r, err
+}
+
+func errSeveralMirrors(name string, a, b *Relation) error {
+	inFull := func(r *Relation) string { return r.Target.Mirror + "." + r.Schema + "." + r.Name }
+	return sqlstate.DuplicateAlias.Errorf("several mirrors have a table %s: write %s or %s", name, inFull(a), inFull(b))
+}
+
 // search returns the first relation with a name in some schemas. A table that a mirror copies comes
 // last, because sessions cannot see it, and must find the same relation as the job.
 func (c *Catalog) search(s Scope, schemas []string, id plan.Identifier) (*Relation, error) {
@@ -295,8 +351,7 @@ func (c *Catalog) In(s Scope, schema, id plan.Identifier) (*Relation, error) {
 		}
 		return found[0], nil
 	case len(found) > 1 && found[0].Target.Mirror != found[1].Target.Mirror:
-		return nil, sqlstate.DuplicateAlias.Errorf("several mirrors have a table %s: write %s.%[1]s or %[3]s.%[1]s",
-			schema.Name+"."+id.Name, found[0].Target.Mirror, found[1].Target.Mirror)
+		return nil, errSeveralMirrors(schema.Name+"."+id.Name, found[0], found[1])
 	}
 	return nil, nil
 }

@@ -4,25 +4,27 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/plan"
 	"github.com/sabot-stream/sabot/internal/plan/namespace"
 	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
 )
+
+func mirrorOf(name string, tables ...string) plan.Mirror {
+	m := plan.Mirror{Name: name}
+	for _, table := range tables {
+		schema, table, _ := strings.Cut(table, ".")
+		m.Tables = append(m.Tables, plan.MirrorTable{Schema: schema, Table: table})
+	}
+	return m
+}
 
 func TestResolve(t *testing.T) {
 	view := func(schema, name string) plan.Statement {
 		key := namespace.Key(schema, name)
 		return plan.Statement{View: key, Query: "q", Client: plan.Client{Request: "r", In: schema, View: key}}
 	}
-	mirror := func(name string, tables ...string) plan.Mirror {
-		m := plan.Mirror{Name: name}
-		for _, table := range tables {
-			schema, table, _ := strings.Cut(table, ".")
-			m.Tables = append(m.Tables, plan.MirrorTable{Schema: schema, Table: table})
-		}
-		return m
-	}
-	copied := mirror("lake", "public.carts", "public.events", "public.orders", "sales.events")
+	copied := mirrorOf("lake", "public.carts", "public.events", "public.orders", "sales.events")
 	for i := range copied.Tables {
 		copied.Tables[i].Sink = "sink"
 	}
@@ -31,9 +33,9 @@ func TestResolve(t *testing.T) {
 		Script: plan.Script{{View: "total"}, {View: "paid"},
 			view("public", "r"), view("app", "hidden"), view("", "own")},
 		Mirrors: []plan.Mirror{
-			mirror("pg", "app.hidden", "app.items", "app.orders", "public.Users", "public.orders", "x.both",
+			mirrorOf("pg", "app.hidden", "app.items", "app.orders", "public.Users", "public.orders", "x.both",
 				"public.paid"),
-			mirror("my", "x.both", "x.carts"),
+			mirrorOf("my", "x.both", "x.carts"),
 			copied,
 		},
 	}, nil)
@@ -71,6 +73,36 @@ func TestResolve(t *testing.T) {
 			got = strings.TrimSpace(r.Target.Mirror + " " + r.Target.Schema + " " + r.Target.Name)
 		}
 		if got != want {
+			t.Errorf("%s: got %q, want %q", name, got, want)
+		}
+	}
+}
+
+// Each mirror answers along the search path of its own database.
+func TestResolveInScript(t *testing.T) {
+	a := mirrorOf("a", "public.users", "public.both", "shop.users", "public.hidden")
+	a.SearchPath = []string{"hr", "public"}
+	a.Shadowing = []connectors.TableName{{Schema: "hr", Table: "hidden"}}
+	b := mirrorOf("b", "app.orders", "public.orders", "hr.pay", "app.both", "x.imposed")
+	b.SearchPath = []string{"app", "public", "x"}
+	b.Imposed = []string{"x"}
+	c := namespace.Of(&plan.Plan{Job: "shop", Script: plan.Script{{View: "total"}}, Mirrors: []plan.Mirror{a, b}}, nil)
+	for name, want := range map[string]string{
+		"total":   "total",
+		"users":   "a public users",
+		"orders":  "b app orders",
+		"pay":     "nothing",
+		"both":    "several mirrors have a table both: write a.public.both or b.app.both",
+		"hidden":  "in the database, hidden means hr.hidden",
+		"imposed": "the database's owner has put schema x on the search path",
+	} {
+		got := "nothing"
+		if r, err := c.ResolveInScript(nil, []plan.Identifier{{Name: name}}); err != nil {
+			got = err.Error()
+		} else if r != nil {
+			got = strings.TrimSpace(r.Target.Mirror + " " + r.Target.Schema + " " + r.Target.Name)
+		}
+		if !strings.HasPrefix(got, want) {
 			t.Errorf("%s: got %q, want %q", name, got, want)
 		}
 	}

@@ -66,7 +66,7 @@ func (s *snapshot) tableOfOnlyMirror(name []parser.Ident, missing error) (binder
 		s.check(0)
 		return binder.Entry{}, s.inputFailed(fmt.Sprintf("the mirror %q", m.Name), err)
 	}
-	r, err := names.Resolve(namespace.Scope{Path: names.DefaultPath}, parser.Identifiers(name))
+	r, err := names.ResolveInScript(nil, parser.Identifiers(name))
 	if r == nil {
 		return binder.Entry{}, cmp.Or(err, missing)
 	}
