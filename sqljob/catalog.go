@@ -138,9 +138,6 @@ func (c catalog) File(file *parser.FileRef) (*algebra.Table, error) {
 	return c.tables[key], nil
 }
 
-// fileName returns a short name for the files that a query names. Unlike their URL, it holds no secret.
-func fileName(t *declared.Table) string { return cmp.Or(strings.Trim(t.Name, "*"), "file") }
-
 // tableSource is the source of a table in one revision.
 type tableSource struct {
 	name, at  string        // of its operator

@@ -1,11 +1,13 @@
 package sqljob
 
 import (
+	"cmp"
 	"fmt"
 	"regexp"
 	"strings"
 
 	"github.com/sabot-stream/sabot/internal/plan"
+	"github.com/sabot-stream/sabot/internal/sql/declared"
 )
 
 var notAllowed = regexp.MustCompile(`[^-\w]|^[-_]`)
@@ -22,3 +24,6 @@ func operatorName(name string) string {
 		return r
 	}, name), plan.Hash(name))
 }
+
+// fileName returns a short name for the files that a query names. Unlike their URL, it holds no secret.
+func fileName(t *declared.Table) string { return cmp.Or(strings.Trim(t.Name, "*"), "file") }

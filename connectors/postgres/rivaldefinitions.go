@@ -194,8 +194,8 @@ func oidOf(d connectors.Definition) int64 {
 }
 
 // shadowingQuery returns the relations of the schemas in $1 that have a namesake in the
-// corresponding schema of $2. It adds those that have the name of a relation in $3, in lower case,
-// if they are in its schema or in one of $4. The job may find that relation although its schema is not on the path.
+// corresponding schema of $2. It also returns each relation that has the name of a relation in $3, in
+// lower case, and is in the same schema or in one of $4. The job may find a table in a schema that is not on the path.
 const shadowingQuery = `
 select json_build_object('schema', earlier, 'table', relname)::text
 from (select distinct earlier, c.relname from unnest($1::text[], $2::text[]) u(earlier, later)

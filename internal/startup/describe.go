@@ -101,7 +101,8 @@ func describe(ctx context.Context, env *Env, r describeInput, inferred func(stri
 }
 
 func describeError(n *plan.Node, err error) error {
-	return fmt.Errorf("source %q (%s): %w", n.QualifiedName(), n.At, connectors.OfSource(n.Impl).Advise(err, n.QualifiedName()))
+	table := n.QualifiedName()
+	return fmt.Errorf("source %q (%s): %w", table, n.At, connectors.OfSource(n.Impl).Advise(err, table))
 }
 
 // describe adds sources that an edit reads from the beginning to the input.

@@ -304,7 +304,8 @@ func (s *rejectFilter) letters(
 			letter.Replays = 1
 		}
 		if s.failBad && !s.resent && s.standing == nil {
-			return nil, base.WithKind(base.Invalid, &lane.BadRecordError{Letter: letter, Subject: s.names.Of(letter.Operator)})
+			bad := &lane.BadRecordError{Letter: letter, Subject: s.names.Of(letter.Operator)}
+			return nil, base.WithKind(base.Invalid, bad)
 		}
 		var err error
 		if to, err = letter.AppendLine(to); err != nil {
