@@ -102,7 +102,13 @@ func (c catalog) resolveInScript(name []parser.Ident) (plan.Target, error) {
 	}
 	spelling, schema := parser.Spelling(name), name[0].Normalized()
 	mayBeJob := len(name) == 2 && schema != namespace.Public && schema != c.Outline.Job && !c.script.isMirrored(name)
-	switch earlier := c.names.earlier[spelling]; {
+	earlier := c.names.earlier[spelling]
+	hasMoved := err == nil && len(name) == 1 && target != earlier && c.hasListed(earlier)
+	switch {
+	case hasMoved && !c.wasInScript(c.author()): // The script has one binding for each spelling.
+		return target, fmt.Errorf("the name %s now means %s.%s in the database, but the job's earlier statements "+
+			"still read %s.%s: write the schema that you mean", name[0].Name, target.Schema, target.Name,
+			earlier.Schema, earlier.Name)
 	case c.hasListed(earlier) || (earlier.Job != "" && mayBeJob):
 		target = earlier
 	case err != nil && mayBeJob && !c.hasMirror(earlier.Mirror): // A dropped table must not turn into a job's view.
@@ -112,6 +118,13 @@ func (c catalog) resolveInScript(name []parser.Ident) (plan.Target, error) {
 	}
 	c.names.bound[spelling] = target
 	return target, nil
+}
+
+// wasInScript reports whether the script of the last start had a view or a table with the name of r.
+func (c catalog) wasInScript(r *relation) bool {
+	return slices.ContainsFunc(c.Earlier.Script, func(s plan.Statement) bool {
+		return s.View == r.name || s.Declares == r.name
+	})
 }
 
 func (c catalog) hasMirror(name string) bool {
