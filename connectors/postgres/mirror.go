@@ -23,8 +23,8 @@ type Database struct {
 	// Publication defaults to "sabot_JOB_MIRROR_INSTANCE". Slot is as in Source.
 	Publication, Slot string
 	// Create creates the publication, and publishes each table. If the publication has its default
-	// name, the job also removes the tables that it no longer mirrors, or that lose their key. The
-	// slot does not depend on Create: a mirror creates it, and drops it while it reads no table.
+	// name, the job also removes the tables that it no longer mirrors, or that lose their key. With
+	// or without this setting, a mirror creates its slot, and drops it while it reads no table.
 	Create bool
 	// Trust is as in Source.
 	Trust []string
