@@ -122,6 +122,7 @@ func TestRefreshThroughRandomFaults(t *testing.T) {
 			}
 			p := newInPlace(t, start(t), createShapes("public")+
 				"create view large as table grouped; create materialized view stacked as select sum(n) as n from large")
+			p.Ctx = t.Context() // the history may take long, but each of its waits is limited
 			for name, shape := range shapes {
 				p.queries[name] = shape.query
 			}
