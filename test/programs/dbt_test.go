@@ -254,7 +254,16 @@ func TestFreshReadsOfDbtModelsOnLambda(t *testing.T) {
 	writeCounters(1)
 	p.run(p.ours, "run")
 
-	stopKills := repeat(20*time.Second, p.kill)
+	// Kills follow the progress of the clients, or a slow machine would never complete a turn.
+	var reads atomic.Int64
+	var kills, readsAtKill int64
+	stopKills := repeat(20*time.Second, func() {
+		if n := reads.Load(); n >= readsAtKill+5*clients {
+			readsAtKill = n
+			kills++
+			p.kill()
+		}
+	})
 	defer stopKills()
 	version := 1
 	stopEdits := repeat(30*time.Second, func() {
@@ -268,7 +277,6 @@ func TestFreshReadsOfDbtModelsOnLambda(t *testing.T) {
 	})
 	defer stopEdits()
 
-	var reads atomic.Int64
 	var running sync.WaitGroup
 	for id := range uint64(clients) {
 		c, writer, random := p.connect(), p.db.For(t), rand.New(rand.NewPCG(id, 2))
@@ -285,7 +293,8 @@ func TestFreshReadsOfDbtModelsOnLambda(t *testing.T) {
 		})
 	}
 	running.Wait()
-	edits, kills := stopEdits(), stopKills()
+	stopKills()
+	edits := stopEdits()
 	t.Logf("%d reads, %d runs of dbt and %d kills", reads.Load(), edits, kills)
 	if edits == 0 || kills == 0 {
 		t.Error("nothing has disturbed the reads")
