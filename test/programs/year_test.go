@@ -84,6 +84,7 @@ type year struct {
 	server        *servertest.Postgres
 	destination   *servertest.Database
 	minio         *miniotest.Server
+	bucketURL     string
 	store         checkpoint.Store
 	migrations    captured.Migrations
 	migratedViews []string
@@ -143,14 +144,15 @@ func (y *year) start(script string) {
 	y.must(err)
 	y.must(os.WriteFile(job, append(generated, script...), 0o600))
 
-	bucket, addr := y.minio.Bucket("year"), freeport.Must(y)
+	y.bucketURL = y.minio.Bucket("year")
+	addr := freeport.Must(y)
 	y.store.Paths = checkpoint.NewPaths("shop")
-	y.store.Bucket, err = bucketurl.OpenExisting(y.Context(), bucket)
+	y.store.Bucket, err = bucketurl.OpenExisting(y.Context(), y.bucketURL)
 	y.must(err)
 	y.Cleanup(func() { y.store.Bucket.Close() })
 	y.url = "postgres://ann@" + addr + "/shop"
 	// A cache would hide the damage from the readers.
-	y.supervise("run", job, "--wait", "--bucket", bucket, "--sql", addr, "--memory", "682MiB", "--lanes", "1",
+	y.supervise("run", job, "--wait", "--bucket", y.bucketURL, "--sql", addr, "--memory", "682MiB", "--lanes", "1",
 		"--checkpoint", "200ms", "--cache-size", "0")
 }
 
@@ -393,6 +395,10 @@ func (y *year) damage(change func([]byte) []byte) {
 	}
 	tier.Wait(y, "the job to notice the damage", func() bool {
 		y.write()
+		// The job may never read these objects, and its own server has their rows in memory.
+		read := exec.CommandContext(y.Context(), built(y, "sabot"), "sql", "--bucket", y.bucketURL, "-c",
+			"select sum(cents) from shop.of_client")
+		_ = read.Run() // It fails until the job has rebuilt the view.
 		return y.manifest().GetLosses().GetCount() > before.GetLosses().GetCount()
 	})
 	y.converge(steadyViews)

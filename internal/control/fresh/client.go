@@ -114,15 +114,27 @@ func (c *Client) Sync(ctx context.Context, name string, o Options) (Result, erro
 	return c.sync(ctx, name, o, nil)
 }
 
-// ReportDamage tells a job in the background that a reader has met one of its damaged objects, so
-// that the job can rebuild it. If the job does not get the report, the next reader repeats it.
+// reportPatience is how long a failed read waits for the job to answer its report of damage.
+const reportPatience = 2 * time.Second
+
+// ReportDamage tells a job that a reader has met one of its damaged objects, so that the job can
+// rebuild it. It waits briefly for the answer, because the reader's process may exit right afterward.
+// If the job does not get the report, the next reader repeats it.
 func (c *Client) ReportDamage(name string) {
 	j := c.add(name)
 	if j.isFunction.Load() || j.isDamaged.Swap(true) { // A wake cannot carry the report.
 		return
 	}
 	deadline := c.clock.Now().Add(bucketTimeout)
-	j.enqueue(&waiter{gone: func() bool { return c.clock.Now().After(deadline) }, result: make(chan result, 1)})
+	w := &waiter{gone: func() bool { return c.clock.Now().After(deadline) }, result: make(chan result, 1)}
+	j.enqueue(w)
+	timeout := c.clock.NewTimer(reportPatience)
+	defer timeout.Stop()
+	select {
+	case <-w.result:
+	case <-timeout.C:
+	case <-c.life.Done():
+	}
 }
 
 // Last returns the commit of a job's latest sync without an outage, or nil. It makes no request.

@@ -319,6 +319,42 @@ func TestJobsThatCannotCatchUp(t *testing.T) {
 	}
 }
 
+// timerClock gives all timers the same duration.
+type timerClock struct {
+	clock.Clock
+	duration time.Duration
+}
+
+func (c timerClock) NewTimer(time.Duration) *time.Timer { return c.Clock.NewTimer(c.duration) }
+
+// A command such as sabot sql exits right after its failed read.
+func TestReportOfDamageArrivesBeforeTheReaderExits(t *testing.T) {
+	r := newRig(t)
+	r.lead("a")
+	r.client.clock = timerClock{r.clock, tier.Timeout}
+	var reader sync.WaitGroup
+	defer reader.Wait()
+	reader.Go(func() {
+		r.client.ReportDamage("shop")
+		r.client.Close()
+	})
+	c := r.nextCall()
+	c.complete(r.manifest.Load())
+	if !c.Verify {
+		t.Error("the call does not report the damage")
+	}
+}
+
+func TestReportOfDamageGivesUpOnASilentLeader(t *testing.T) {
+	r := newRig(t)
+	r.lead("a")
+	r.client.clock = timerClock{r.clock, 0}
+	r.client.ReportDamage("shop") // The leader gets the call only afterward.
+	if !r.nextCall().Verify {
+		t.Error("the call does not report the damage")
+	}
+}
+
 // The server of a restarted container accepts clients before its job has taken the lease.
 func TestSyncWaitsForTheStartOfAHostedJob(t *testing.T) {
 	for name, leave := range map[string]func(*rig){
