@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/internal/plan"
 )
 
 // Letter describes a row or record that could not be processed. It is stored as a JSON line.
@@ -39,6 +40,8 @@ func (l *Letter) Origin() string {
 		at = strings.TrimSpace(at + " " + l.Position)
 	case l.Row != nil:
 		at += fmt.Sprintf(" row %d", *l.Row)
+	case l.Key[plan.GlobalKey] != nil:
+		at = "the only group"
 	case l.Key != nil:
 		at = fmt.Sprintf("key %v", l.Key)
 		if key, err := json.Marshal(l.Key); err == nil {

@@ -91,6 +91,15 @@ func TestRepairEndsAFailure(t *testing.T) {
 	}
 }
 
+func TestFailureOfAGlobalAggregateShowsNoInternalKey(t *testing.T) {
+	c := newChanging(t, "create materialized view v as select sum(cents) / sum(units) as c from stock;", stockTable)
+	c.Upsert("stock", `"id": 1, "cents": 5, "units": 0`)
+	c.MustTurn()
+	if out := c.Expect("dead-letters ls", 0, "the only group"); strings.Contains(out, "_all") {
+		t.Errorf("the list shows the planner's key:\n%s", out)
+	}
+}
+
 func TestMaxBadCountsTheRowsThatFailNow(t *testing.T) {
 	const good, bad = `"id": #, "cents": 5, "units": 1`, `"id": #, "cents": 5, "units": 0`
 	c := newChanging(t, perUnit, stockTable)
