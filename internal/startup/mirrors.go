@@ -60,11 +60,11 @@ func (p *mirrorPlanner) listerOf(ctx context.Context, m *mirror.Mirror) (_ *mirr
 }
 
 // takenFrom returns mirror.Facts.Taken for a mirror.
-func (p *mirrorPlanner) takenFrom(name string) map[string]string {
-	taken := map[string]string{}
+func (p *mirrorPlanner) takenFrom(name string) map[string]mirror.Occupant {
+	taken := map[string]mirror.Occupant{}
 	for _, n := range p.env.Job.Outline.Nodes {
 		if n.Sink != nil && n.Sink.Identity != "" {
-			taken[strings.ToLower(n.Sink.Identity)] = n.Name
+			taken[strings.ToLower(n.Sink.Identity)] = mirror.Occupant{Name: n.Name}
 		}
 		if !n.IsMirrorCatalog() || n.Name == name {
 			continue
@@ -75,7 +75,7 @@ func (p *mirrorPlanner) takenFrom(name string) map[string]string {
 		}
 		for _, t := range tables {
 			if !t.Dropped && t.Destination != "" {
-				taken[strings.ToLower(t.Destination)] = t.Source
+				taken[strings.ToLower(t.Destination)] = mirror.OccupantOf(t)
 			}
 		}
 	}

@@ -266,7 +266,7 @@ func listing(server Server, db connectors.Database, listed []connectors.ListedTa
 		return nil, err
 	}
 	s.listed = slices.DeleteFunc(slices.Clone(listed), func(t connectors.ListedTable) bool { return !m.Matches(t.Name) })
-	for _, t := range m.Decide(mirror.Facts{Listed: s.listed, Taken: map[string]string{}}) {
+	for _, t := range m.Decide(mirror.Facts{Listed: s.listed, Taken: map[string]mirror.Occupant{}}) {
 		if !t.Active() {
 			s.SetAside = append(s.SetAside, Finding{t.Name(), t.Problem, byName[t.Name()].KeySQL})
 			continue

@@ -44,8 +44,8 @@ type Facts struct {
 	// Repaired has the sources of the views whose destinations a verification has found to differ. Unlike Named,
 	// it overrides no doubts.
 	Repaired map[string]bool
-	// Taken has the names of the job's other sinks, by their locations in lower case. Decide adds its own.
-	Taken map[string]string
+	// Taken has the job's other sinks, by their locations in lower case. Decide adds its own.
+	Taken map[string]Occupant
 }
 
 // Table is the decision on one table.
@@ -220,8 +220,17 @@ func offerToQueries(t Table, listed connectors.ListedTable) Table {
 	return t
 }
 
+// Occupant is the sink or mirrored table that writes to a destination.
+type Occupant struct {
+	Name   string // as the user spells it
+	Schema string // empty unless it is mirrored
+}
+
+// OccupantOf returns a mirrored table or view as the occupant of its destination.
+func OccupantOf(t plan.MirrorTable) Occupant { return Occupant{t.Name(), t.Schema} }
+
 // resolveCollisions sets aside the tables whose destination another has. One that is there already stays.
-func (m *Mirror) resolveCollisions(tables []Table, taken map[string]string) {
+func (m *Mirror) resolveCollisions(tables []Table, taken map[string]Occupant) {
 	for _, unclaimed := range []bool{false, true} {
 		for i := range tables {
 			t := &tables[i]
@@ -233,10 +242,13 @@ func (m *Mirror) resolveCollisions(tables []Table, taken map[string]string) {
 			other, isTaken := taken[place]
 			switch {
 			case !isTaken:
-				taken[place] = t.Source
+				taken[place] = OccupantOf(t.MirrorTable)
 			case t.NeedsCompiling():
-				t.SetAside(fmt.Sprintf("its destination, %s, is already used by %q: rename or exclude one of them, or put {schema} "+
-					"into the destination", t.Destination, other))
+				remedy := "rename or exclude one of them"
+				if other.Schema != "" && !strings.EqualFold(other.Schema, t.Schema) {
+					remedy += ", or put {schema} into the destination"
+				}
+				t.SetAside(fmt.Sprintf("its destination, %s, is already used by %s: %s", t.Destination, other.Name, remedy))
 			}
 		}
 	}

@@ -107,7 +107,7 @@ func (h *history) list(t *testing.T, d *datadriven.TestData) string {
 		Committed: func(source string) *arrow.Schema { return h.schemas[source] },
 		Failed:    map[string]string{rejected: "its destination has rejected its rows"},
 		Replaced:  map[string]bool{replaced: true},
-		Taken:     map[string]string{"lake/public/totals": "totals"}}
+		Taken:     map[string]Occupant{"lake/public/totals": {Name: "totals"}}}
 	for line := range strings.Lines(d.Input) {
 		if listed := parseTable(t, strings.TrimSpace(line)); h.mirror.Matches(listed.Name) {
 			f.Listed = append(f.Listed, listed)

@@ -154,7 +154,7 @@ func (m *Mirror) ListTable(ctx context.Context, env connectors.Env, name connect
 			listed[i].Problem = ""
 		}
 	}
-	tables := planner.Decide(mirror.Facts{Listed: listed, Taken: map[string]string{}})
+	tables := planner.Decide(mirror.Facts{Listed: listed, Taken: map[string]mirror.Occupant{}})
 	t, err := mirror.Find(mirror.Describe(m.Name, tables), name.Schema, name.Table)
 	if err != nil {
 		return ListedTable{}, err
