@@ -126,6 +126,21 @@ func testPreparedSlot(t *testing.T, r *mirrorRig) {
 	if n := r.slots(); n != 0 {
 		t.Errorf("a mirror without tables has %d slots, which nothing advances", n)
 	}
+
+	// A slot that appears later may be another job's, so it neither stops this job nor is dropped.
+	r.from.Exec("select pg_create_logical_replication_slot('prepared', 'pgoutput')")
+	var notices strings.Builder
+	r.Opt.Notice = func(text string) { fmt.Fprintln(&notices, text) }
+	r.run()
+	if !strings.Contains(notices.String(), "but its mirror reads no table") || r.slots() != 1 {
+		t.Errorf("got the notices %q and %d slots, want a warning that keeps the slot", &notices, r.slots())
+	}
+	r.Opt.Claim = true
+	r.run()
+	r.Opt.Claim = false
+	if n := r.slots(); n != 0 {
+		t.Errorf("after the warning's remedy, the mirror has %d slots", n)
+	}
 	r.create("app.a")
 	r.run()
 	r.expectEqual("app.a")
