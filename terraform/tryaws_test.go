@@ -63,9 +63,10 @@ func startScript(t *testing.T, sabot string) scriptRun {
 	if err != nil {
 		t.Fatal(err)
 	}
-	cli, err := exec.LookPath("aws")
-	if err != nil {
-		t.Fatal("install the AWS command line, which is Debian's package awscli")
+	// The aws in PATH may be the shim of a version manager, which would find the wrapper below and loop.
+	cli := tier.Tool("conda/awscli/bin/aws")
+	if _, err := os.Stat(cli); err != nil {
+		t.Fatalf("%v: run make awscli", err)
 	}
 	err = errors.Join(os.Mkdir(filepath.Join(w.dir, "lambda"), 0o755), os.Symlink(sabot, filepath.Join(w.dir, "sabot")))
 	if err != nil {

@@ -3,7 +3,7 @@
 # .python-version names Python 3.14, because pyiceberg and connectorx have no wheels for 3.15 yet.
 
 .PHONY: integration-tools full-tools postgres postgres18 mysql mariadb helm minio versitygw azurite kafka
-.PHONY: iceberg-catalog kinesis terraform providers kubernetes moto recipes sql-clients jdbc python-packages
+.PHONY: iceberg-catalog kinesis terraform providers kubernetes awscli moto recipes sql-clients jdbc python-packages
 .PHONY: python-tools duckdb iceberg-readers iceberg-writers tpch rie uv
 
 # A tool that a variable names is not installed again.
@@ -14,13 +14,12 @@ integration-tools: $(if $(SABOT_MYSQL),,mysql) $(if $(SABOT_MARIADB),,mariadb)
 integration-tools: python-packages
 	@.ci/need curl curl
 
-full-tools: integration-tools helm python-tools recipes $(if $(SABOT_VERSITYGW),,versitygw) $(if $(SABOT_AZURITE),,azurite)
+full-tools: integration-tools helm python-tools recipes awscli $(if $(SABOT_VERSITYGW),,versitygw) $(if $(SABOT_AZURITE),,azurite)
 full-tools: $(if $(SABOT_KINESIS),,kinesis) $(if $(SABOT_MOTO),,moto) $(if $(SABOT_RIE),,rie) $(if $(SABOT_UV),,uv)
 full-tools: $(if $(SABOT_SQL_CLIENTS),,sql-clients) $(if $(SABOT_JDBC),,jdbc)
 full-tools: $(if $(SABOT_ICEBERG_CATALOG),,iceberg-catalog) $(if $(SABOT_ICEBERG_WRITERS),,iceberg-writers)
 full-tools: $(if $(SABOT_PROVIDERS),,providers) $(if $(SABOT_KUBERNETES),,kubernetes)
 full-tools: $(if $(SABOT_TERRAFORM)$(shell command -v tofu || command -v terraform),,terraform)
-	@.ci/need awscli aws
 	@.ci/need chromium chromium chromium-browser google-chrome
 	@.ci/need fish fish
 	@.ci/need zsh zsh
@@ -127,6 +126,11 @@ kubernetes: .tools/conda/kubernetes/bin/kube-apiserver ## install a Kubernetes c
 
 .tools/conda/kubernetes/bin/kube-apiserver:
 	micromamba create -y -q -p $(CURDIR)/.tools/conda/kubernetes -c conda-forge kubernetes-server=1.34.3 etcd=3.4.16
+
+awscli: .tools/conda/awscli/bin/aws ## install the AWS command line for tests; needs micromamba
+
+.tools/conda/awscli/bin/aws:
+	micromamba create -y -q -p $(CURDIR)/.tools/conda/awscli -c conda-forge awscli=2
 
 moto: .tools/moto/bin/moto_server ## install moto, which imitates AWS, for tests; needs Python
 
