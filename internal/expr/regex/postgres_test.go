@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -163,33 +164,41 @@ func TestRandomPatternsMatchAsInPostgres(t *testing.T) {
 	}
 }
 
-// Unicode 15 has made these alphabetic or lowercase. The server's glibc has Unicode 14.
-var reclassified = []rune{0xc04, 0xf82, 0xf83, 0x10fc, 0xa7f2, 0xa7f3, 0xa7f4, 0xab69, 0x11080, 0x11081}
+// reclassified holds the characters whose class has changed between Unicode 14, which the server's
+// glibc has, and Unicode 17, which Go has.
+var reclassified = regexp.MustCompile(`[\x{295}\x{363}-\x{36f}\x{c04}\x{f82}\x{f83}\x{10fc}\x{1dd3}-\x{1de6}` +
+	`\x{a7f2}-\x{a7f4}\x{ab69}\x{11080}\x{11081}]`)
 
 func TestClassesAreThoseOfPostgres(t *testing.T) {
 	tier.Full(t)
 	conn := connect(t)
-	for locale, collation := range collations {
-		members := func(class string) (chars []rune) {
-			query := fmt.Sprintf(`select array(select c from generate_series(1, 70000) c
-				where c not between 55296 and 57343 and chr(c) collate %q ~ $1)`, collation)
-			if err := conn.QueryRow(t.Context(), query, "[[:"+class+":]]").Scan(&chars); err != nil {
-				t.Fatal(err)
-			}
-			return chars
+	members := func(collation, class string) (chars []rune) {
+		query := fmt.Sprintf(`select array(select c from generate_series(1, 70000) c
+			where c not between 55296 and 57343 and chr(c) collate %q ~ $1)`, collation)
+		if err := conn.QueryRow(t.Context(), query, "[[:"+class+":]]").Scan(&chars); err != nil {
+			t.Fatal(err)
 		}
-		printable := members("print")
+		return chars
+	}
+	// The server's ICU is newer than its glibc, so both know the characters that glibc can print.
+	printable := members(collations[Libc], "print")
+	var compared []rune
+	for c := rune(1); c <= 70000; c++ {
+		_, known := slices.BinarySearch(printable, c)
+		isNew := !known && c > unicode.MaxLatin1 && isLibcPrint(c)
+		if utf8.ValidRune(c) && !isNew && !reclassified.MatchString(string(c)) {
+			compared = append(compared, c)
+		}
+	}
+	if len(compared) < 67000 {
+		t.Fatalf("the server and Go share only %d characters", len(compared))
+	}
+	for locale, collation := range collations {
 		for name := range classes {
-			want, is := members(name), locale.class(name)
+			want, is := members(collation, name), locale.class(name)
 			var wrong []rune
-			for c := rune(1); c <= 70000; c++ {
-				_, expected := slices.BinarySearch(want, c)
-				_, known := slices.BinarySearch(printable, c)
-				isNew := !known && c > unicode.MaxLatin1 && isLibcPrint(c)
-				if locale == Libc && (isNew || slices.Contains(reclassified, c)) {
-					continue
-				}
-				if utf8.ValidRune(c) && is(c) != expected {
+			for _, c := range compared {
+				if _, expected := slices.BinarySearch(want, c); is(c) != expected {
 					wrong = append(wrong, c)
 				}
 			}
