@@ -164,39 +164,42 @@ func TestSilenceBetweenInvocations(t *testing.T) {
 		"files without a watch":   {true, false, true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			busy, quiet, p := newLibrary(), newLibrary(), &pages{out: map[string][]runtest.Measure{}}
-			bucket := mem.New()
-			invocation := func(want string) {
-				t.Helper()
-				job := sabot.NewJob("meters")
-				at := sabot.EventTime("at", sabot.IdleAfter(300*time.Millisecond))
-				books := job.Source("busy", busy, at)
-				other := connectors.Source(quiet)
-				if c.apart {
-					if c.fixed {
-						other = withoutDiscovery{quiet}
+			synctest.Test(t, func(t *testing.T) {
+				time.Sleep(time.Until(time.Unix(1_700_001_000, 0))) // the rows are not from the future
+				busy, quiet, p := newLibrary(), newLibrary(), &pages{out: map[string][]runtest.Measure{}}
+				bucket := mem.New()
+				invocation := func(want string) {
+					t.Helper()
+					job := sabot.NewJob("meters")
+					at := sabot.EventTime("at", sabot.IdleAfter(time.Hour))
+					books := job.Source("busy", busy, at)
+					other := connectors.Source(quiet)
+					if c.apart {
+						if c.fixed {
+							other = withoutDiscovery{quiet}
+						}
+						books = books.Union(job.Source("quiet", other, at))
 					}
-					books = books.Union(job.Source("quiet", other, at))
+					countPages(books, p)
+					if res, err := run.Invoke(t.Context(), job, run.Options{Store: bucket}); err != nil || res.End != run.InvocationIdle {
+						t.Fatalf("the invocation ended with %+v, %v", res, err)
+					}
+					if got := p.text(); got != want {
+						t.Errorf("published %q, want %q", got, want)
+					}
 				}
-				countPages(books, p)
-				if res, err := run.Invoke(t.Context(), job, run.Options{Store: bucket}); err != nil || res.End != run.InvocationIdle {
-					t.Fatalf("the invocation ended with %+v, %v", res, err)
+				busy.add("b0", 1, true)
+				if !c.apart {
+					quiet = busy
 				}
-				if got := p.text(); got != want {
-					t.Errorf("published %q, want %q", got, want)
-				}
-			}
-			busy.add("b0", 1, true)
-			if !c.apart {
-				quiet = busy
-			}
-			quiet.add("q", 1, c.open)
-			invocation("")
-			busy.add("b1", 1, true)
-			invocation("") // too early to say that it is silent
-			time.Sleep(300 * time.Millisecond)
-			busy.add("b2", 1, true)
-			invocation("b0:1 b1:1 q:1")
+				quiet.add("q", 1, c.open)
+				invocation("")
+				busy.add("b1", 1, true)
+				invocation("") // too early to say that it is silent
+				time.Sleep(time.Hour)
+				busy.add("b2", 1, true)
+				invocation("b0:1 b1:1 q:1")
+			})
 		})
 	}
 }
