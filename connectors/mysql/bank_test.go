@@ -109,12 +109,30 @@ func TestRefreshIsConsistent(t *testing.T) {
 	})
 }
 
-// Under concurrent writers, no copy loses a change, and none ends in a state that the database
-// never had.
+// monitor polls the server's status until the test ends. On MariaDB, each such query overwrites the
+// binlog offset that other sessions are reading as that of their snapshots.
+func monitor(t *testing.T, db *session) {
+	var poller sync.WaitGroup
+	s := db.Server.Session(t, "")
+	poller.Go(func() {
+		for t.Context().Err() == nil {
+			if _, err := s.Try("show global status like 'Uptime'"); err != nil {
+				t.Error(err)
+				return
+			}
+		}
+	})
+	t.Cleanup(poller.Wait)
+}
+
+// Under concurrent writers and monitors, no copy loses a change, and none ends in a state that the
+// database never had.
 func TestCopiesAreConsistent(t *testing.T) {
 	onBoth(t, func(t *testing.T, db *session) {
 		openBank(db)
 		stop := transfer(t, db)
+		monitor(t, db)
+		monitor(t, db)
 		var f *follower
 		for range 8 {
 			f = follow(t, db, mysql.Source{}, "checking", "savings")

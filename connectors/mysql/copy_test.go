@@ -86,11 +86,14 @@ func TestCopyOrder(t *testing.T) {
 
 // On MySQL, a delay in each commit leaves no moment at which a snapshot has an exact place in the log. The writers
 // keep inserting and deleting duplicates.
-func TestScanOfABusyTable(t *testing.T) {
-	db := mySQL.Get(t).Database(t)
-	db.Exec("create table t (a int, b int)", "insert into t select i % 500, 0 from "+series(2000),
-		"set global binlog_group_commit_sync_delay = 3000")
-	defer db.Exec("set global binlog_group_commit_sync_delay = default")
+func TestScanOfABusyTable(t *testing.T) { onBoth(t, scanBusyTable) }
+
+func scanBusyTable(t *testing.T, db *session) {
+	db.Exec("create table t (a int, b int)", "insert into t select i % 500, 0 from "+series(2000))
+	if !db.Server.MariaDB {
+		db.Exec("set global binlog_group_commit_sync_delay = 3000")
+		defer db.Exec("set global binlog_group_commit_sync_delay = default")
+	}
 	var stop atomic.Bool
 	var writers sync.WaitGroup
 	for w := range 4 {

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -36,7 +37,31 @@ type follower struct {
 	aside    map[string]string // the problems of tables that are not mirrored
 
 	reader connectors.LogReader
-	log    strings.Builder // must not be read while the reader is open
+	log    logText
+}
+
+// logText collects a reader's log. A test may read it while the reader is open.
+type logText struct {
+	mu   sync.Mutex
+	text strings.Builder
+}
+
+func (l *logText) Write(b []byte) (int, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.text.Write(b)
+}
+
+func (l *logText) String() string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.text.String()
+}
+
+func (l *logText) Reset() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.text.Reset()
 }
 
 // replica holds the rows of a table, with their values as text.

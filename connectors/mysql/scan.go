@@ -13,8 +13,8 @@ import (
 // A scan copies a table and its ancestors in one snapshot. It cannot be resumed, so it is the last resort: for a
 // table without a key that can be read in chunks, and for one whose chunked copy a cascade has spoiled.
 //
-// On MySQL, a snapshot may or may not see the transactions that are committing while it is taken. For a table
-// without a key, a row of the scan does not show which, because it may have a duplicate. The scan therefore waits for a
+// A snapshot may or may not see the transactions that are committing while it is taken. For a table without a
+// key, a row of the scan does not show which, because it may have a duplicate. The scan therefore waits for a
 // snapshot without such changes. If the table is too busy for that, their rows are in doubt, and further scans count
 // only these rows.
 

@@ -47,6 +47,8 @@ type Conn struct {
 	socket  net.Conn
 	session session
 	unwatch func() bool
+	// visibleThrough is the end of MariaDB's binlog that AwaitVisible has last waited for.
+	visibleThrough Offset
 }
 
 // Connect opens a connection without a default database.

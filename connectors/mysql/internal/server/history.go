@@ -1,24 +1,12 @@
 package server
 
 import (
-	"context"
-	"errors"
-	"fmt"
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/go-mysql-org/go-mysql/mysql"
-
-	"github.com/sabot-stream/sabot/internal/base"
 )
-
-// visibilityTimeout bounds the wait for transactions that are in the binlog, but not yet committed.
-// With semisynchronous replication, they wait for a replica.
-const visibilityTimeout = 5 * time.Second
-
-var errInvisible = base.WithKind(base.Retry, errors.New("a transaction in the binlog has not finished its commit"))
 
 // Executed returns the transactions that the server has logged. They may not be visible yet.
 func (c *Conn) Executed() (GTIDs, error) {
@@ -37,7 +25,12 @@ func (c *Conn) Purged() (GTIDs, error) {
 	if err != nil {
 		return GTIDs{}, err
 	}
-	return c.gtids("select binlog_gtid_pos(" + literal(oldest) + ", 4)")
+	return c.loggedBefore(oldest)
+}
+
+// loggedBefore returns the transactions that precede a file of MariaDB's binlog.
+func (c *Conn) loggedBefore(file string) (GTIDs, error) {
+	return c.gtids("select binlog_gtid_pos(" + literal(file) + ", 4)")
 }
 
 func (c *Conn) gtids(query string) (GTIDs, error) {
@@ -81,42 +74,6 @@ func (c *Conn) LoggedThrough() (int64, error) {
 		return 0, err
 	}
 	return strconv.ParseInt(text, 10, 64)
-}
-
-// AwaitVisible waits until queries see the effects of transactions that the server has logged.
-func (c *Conn) AwaitVisible(ctx context.Context, logged GTIDs) error {
-	if !c.MariaDB {
-		done, err := c.awaitExecuted(logged)
-		if err == nil && !done {
-			return errInvisible
-		}
-		return err
-	}
-	// MariaDB cannot wait for its own transactions, but it knows the offset of a snapshot.
-	end, err := c.End()
-	for deadline := wall.Now().Add(visibilityTimeout); err == nil; err = wall.Sleep(ctx, time.Millisecond) {
-		visible, err := c.snapshotOffset()
-		if err != nil || !visible.Before(end) {
-			return err
-		} else if wall.Now().After(deadline) {
-			return errInvisible
-		}
-	}
-	return err
-}
-
-func (c *Conn) awaitExecuted(set GTIDs) (bool, error) {
-	timedOut, err := c.value(fmt.Sprintf("select wait_for_executed_gtid_set(%s, %d)", literal(set.String()),
-		visibilityTimeout/time.Second))
-	return timedOut == "0", err
-}
-
-func (c *Conn) snapshotOffset() (Offset, error) {
-	at, err := c.beginMariaDBSnapshot()
-	if err != nil {
-		return Offset{}, err
-	}
-	return at, c.Exec("commit")
 }
 
 // variables returns the result of a SHOW statement by the lowercase name in its first column.

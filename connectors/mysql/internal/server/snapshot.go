@@ -10,11 +10,15 @@ import (
 
 // Snapshot says which transactions of the binlog a consistent snapshot sees.
 //
-// MariaDB knows the exact offset. MySQL knows it only under a global lock, so a few transactions are in doubt:
-// those that were committing while the snapshot was taken.
+// Only a global lock would give the exact offset, so a few transactions are in doubt: those that
+// were committing while the snapshot was taken. MariaDB offers an offset without a lock, but it
+// may be wrong; see visibility.go.
 type Snapshot struct {
-	End     Offset // no transaction after it is visible
-	visible GTIDs  // of MySQL
+	End Offset // no transaction after it is visible
+
+	// The snapshot is certain to see these transactions.
+	visible        GTIDs  // of MySQL
+	visibleThrough Offset // of MariaDB
 }
 
 // Sees reports whether the snapshot is certain to see a transaction, which has an event that ends at an offset.
@@ -23,7 +27,7 @@ func (s Snapshot) Sees(g GTID, at Offset, xa bool) bool {
 	if s.visible.set != nil {
 		return s.visible.has(g)
 	}
-	return s.MaySee(at) && !xa // MariaDB commits these after it has advanced the offset of snapshots
+	return !s.visibleThrough.Before(at) && !xa // MariaDB commits these after the rest of their group
 }
 
 // MaySee reports whether the snapshot may see the transaction that has an event that ends at an offset.
@@ -31,36 +35,27 @@ func (s Snapshot) MaySee(at Offset) bool { return !s.End.Before(at) }
 
 // beginSnapshot implements Reader.BeginAfter. The snapshot holds no locks before its first query.
 func (c *Conn) beginSnapshot(ctx context.Context, logged GTIDs, committed []string) (s Snapshot, err error) {
-	if err := c.AwaitVisible(ctx, logged); err != nil {
-		return s, err
-	}
 	if c.MariaDB {
 		if err := c.awaitXA(ctx, committed); err != nil {
 			return s, err
 		}
-		s.End, err = c.beginMariaDBSnapshot()
+	}
+	if err := c.AwaitVisible(ctx, logged); err != nil {
 		return s, err
 	}
-	// A transaction enters the binlog first, becomes visible next, and enters gtid_executed last.
-	executed, err := c.value("select @@global.gtid_executed")
-	if err == nil {
-		err = c.Exec("start transaction with consistent snapshot")
+	if c.MariaDB {
+		s.visibleThrough = c.visibleThrough
+	} else {
+		// A transaction enters the binlog first, becomes visible next, and enters gtid_executed last.
+		if s.visible, err = c.Executed(); err != nil {
+			return s, err
+		}
 	}
-	if err == nil {
-		s.End, err = c.End()
-	}
-	if err == nil {
-		s.visible, err = c.ParseGTIDs(executed)
-	}
-	return s, err
-}
-
-func (c *Conn) beginMariaDBSnapshot() (Offset, error) {
 	if err := c.Exec("start transaction with consistent snapshot"); err != nil {
-		return Offset{}, err
+		return s, err
 	}
-	status, err := c.variables("show status like 'binlog_snapshot_%'")
-	return parseOffset(status["binlog_snapshot_file"], status["binlog_snapshot_position"]), err
+	s.End, err = c.End()
+	return s, err
 }
 
 // awaitXA waits until MariaDB no longer lists some XA transactions as prepared. An XID that stays listed has been
