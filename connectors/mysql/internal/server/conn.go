@@ -3,6 +3,7 @@ package server
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/tls"
 	"encoding/binary"
@@ -127,6 +128,7 @@ func (c *Conn) connect(ctx context.Context, a Address) error {
 		func(c *client.Conn) error {
 			c.SetTLSConfig(config)
 			c.SetAttributes(map[string]string{"program_name": "sabot"})
+			_ = c.SetCapability(mysql.CLIENT_MULTI_RESULTS) // for compound; the library supports it
 			if a.TracksSession {
 				_ = c.SetCapability(mysql.CLIENT_SESSION_TRACK) // the library supports it
 			}
@@ -201,18 +203,39 @@ func (c *Conn) Exec(statements ...string) error {
 // rows returns the result of a query as text. A null is the empty string.
 func (c *Conn) rows(query string) (rows [][]string, err error) {
 	err = c.execute(query, nil, nil, func(values []mysql.FieldValue) error {
-		row := make([]string, len(values))
-		for i, v := range values {
-			if v.Type == mysql.FieldValueTypeString {
-				row[i] = string(v.AsString())
-			} else if v.Type != mysql.FieldValueTypeNull {
-				row[i] = v.String()
-			}
-		}
-		rows = append(rows, row)
+		rows = append(rows, asText(values))
 		return nil
 	})
 	return rows, err
+}
+
+func asText(values []mysql.FieldValue) []string {
+	row := make([]string, len(values))
+	for i, v := range values {
+		if v.Type == mysql.FieldValueTypeString {
+			row[i] = string(v.AsString())
+		} else if v.Type != mysql.FieldValueTypeNull {
+			row[i] = v.String()
+		}
+	}
+	return row
+}
+
+// compound runs several statements on MariaDB in one round trip. It returns the result of each
+// statement that has rows, as Conn.rows would.
+func (c *Conn) compound(statements ...string) (results [][][]string, err error) {
+	block := "begin not atomic " + strings.Join(statements, "; ") + "; end"
+	_, lost := c.client.ExecuteMultiple(block, func(r *mysql.Result, failure error) {
+		if err = failure; err != nil || r.Resultset == nil || len(r.Values) == 0 {
+			return
+		}
+		var rows [][]string
+		for _, values := range r.Values {
+			rows = append(rows, asText(values))
+		}
+		results = append(results, rows)
+	})
+	return results, classify(cmp.Or(lost, err))
 }
 
 // value returns the first value of a result.

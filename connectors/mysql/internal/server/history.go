@@ -8,6 +8,8 @@ import (
 	"github.com/go-mysql-org/go-mysql/mysql"
 )
 
+var errNoBinlog = Invalid("the server has no binlog")
+
 // Executed returns the transactions that the server has logged. They may not be visible yet.
 func (c *Conn) Executed() (GTIDs, error) {
 	if c.MariaDB {
@@ -51,7 +53,7 @@ func (c *Conn) status() ([]string, error) {
 	if err != nil {
 		return nil, err
 	} else if len(rows) == 0 {
-		return nil, Invalid("the server has no binlog")
+		return nil, errNoBinlog
 	}
 	return rows[0], nil
 }
@@ -79,11 +81,15 @@ func (c *Conn) LoggedThrough() (int64, error) {
 // variables returns the result of a SHOW statement by the lowercase name in its first column.
 func (c *Conn) variables(query string) (map[string]string, error) {
 	rows, err := c.rows(query)
+	return byName(rows), err
+}
+
+func byName(rows [][]string) map[string]string {
 	values := map[string]string{}
 	for _, row := range rows {
 		values[strings.ToLower(row[0])] = row[1]
 	}
-	return values, err
+	return values
 }
 
 // Has reports whether the server has executed all transactions of a set.

@@ -27,35 +27,47 @@ func (s Snapshot) Sees(g GTID, at Offset, xa bool) bool {
 	if s.visible.set != nil {
 		return s.visible.has(g)
 	}
-	return !s.visibleThrough.Before(at) && !xa // MariaDB commits these after the rest of their group
+	return !s.visibleThrough.Before(at) && !xa // MariaDB commits these after their group
 }
 
 // MaySee reports whether the snapshot may see the transaction that has an event that ends at an offset.
 func (s Snapshot) MaySee(at Offset) bool { return !s.End.Before(at) }
 
+const startSnapshot = "start transaction with consistent snapshot"
+
 // beginSnapshot implements Reader.BeginAfter. The snapshot holds no locks before its first query.
 func (c *Conn) beginSnapshot(ctx context.Context, logged GTIDs, committed []string) (s Snapshot, err error) {
-	if c.MariaDB {
-		if err := c.awaitXA(ctx, committed); err != nil {
-			return s, err
-		}
-	}
 	if err := c.AwaitVisible(ctx, logged); err != nil {
 		return s, err
 	}
 	if c.MariaDB {
-		s.visibleThrough = c.visibleThrough
-	} else {
-		// A transaction enters the binlog first, becomes visible next, and enters gtid_executed last.
-		if s.visible, err = c.Executed(); err != nil {
+		if err := c.awaitXA(ctx, committed); err != nil {
 			return s, err
 		}
+		return c.beginMariaDBSnapshot()
 	}
-	if err := c.Exec("start transaction with consistent snapshot"); err != nil {
+	// A transaction enters the binlog first, becomes visible next, and enters gtid_executed last.
+	if s.visible, err = c.Executed(); err != nil {
+		return s, err
+	}
+	if err := c.Exec(startSnapshot); err != nil {
 		return s, err
 	}
 	s.End, err = c.End()
 	return s, err
+}
+
+// beginMariaDBSnapshot must follow AwaitVisible. It takes both marks in the same round trip as the
+// snapshot, because the chance of a snapshot without doubt falls exponentially with their distance.
+func (c *Conn) beginMariaDBSnapshot() (Snapshot, error) {
+	before, after, err := c.commitStatus(startSnapshot, "show master status")
+	if err != nil {
+		return Snapshot{}, err
+	}
+	if before.end.File == c.visibleThrough.File && before.hasPassed(before.end) {
+		c.visibleThrough = before.end
+	}
+	return Snapshot{End: endIn(after[0]), visibleThrough: c.visibleThrough}, nil
 }
 
 // awaitXA waits until MariaDB no longer lists some XA transactions as prepared. An XID that stays listed has been
