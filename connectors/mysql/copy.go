@@ -134,8 +134,12 @@ func (t *table) hasRowsOf(relation int) bool {
 		return true
 	case t.isScanned():
 		return t.at.Scanning
+	case t.hasCycle: // A cascade from any relation may reach the rows that have been copied; see isSpoiledBy.
+		return true
 	}
-	return slices.Index(t.copyOrder, relation) <= t.at.Relation
+	// A relation has no ranges before its first chunk, while the spool of its parent's last chunk is still applied.
+	order := slices.Index(t.copyOrder, relation)
+	return order < t.at.Relation || (order == t.at.Relation && len(t.at.Ranges) > 0)
 }
 
 // isSpoiledBy reports whether a change that cascades may make an incomplete copy wrong. A chunked copy
@@ -168,6 +172,7 @@ func (f *feed) startChunks(ctx context.Context, t *table) {
 	}
 	c, limit := chunker{relation: t.relations[t.copyOrder[t.at.Relation]]}, f.chunkRows(ctx, t)
 	w := t.newWave()
+	w.replaysDeletes = !t.hasCycle
 	w.apply = func(ctx context.Context, r *read, b rowBatch) error { return f.applyChunk(ctx, t, r.keys, b) }
 	missing := f.links.limit - len(t.at.Ranges)
 	for _, keys := range t.at.Ranges[:min(len(t.at.Ranges), f.links.free())] {

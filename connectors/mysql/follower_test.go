@@ -73,6 +73,8 @@ type replica struct {
 	bad         []connectors.BadRecord
 	truncations int
 	dropped     []string // columns
+
+	repeatedInserts int // of keys that the table had
 }
 
 // follow returns a follower of ordinary sources, which have the options of source.
@@ -311,6 +313,9 @@ func (r *replica) apply(chunk connectors.Chunk) {
 		case chunk.Changes.Ops[i] == connectors.OpDelete:
 			delete(r.rows, key)
 		default:
+			if chunk.Changes.Ops[i] == connectors.OpInsert && r.rows[key] != nil {
+				r.repeatedInserts++
+			}
 			r.rows[key] = row
 		}
 	}

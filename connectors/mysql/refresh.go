@@ -36,6 +36,7 @@ func (f *feed) startRefresh(ctx context.Context, t *table) error {
 		return err
 	}
 	w, keys := t.newWave(), t.at.Refresh
+	w.replaysDeletes = !t.hasCycle
 	w.apply = func(ctx context.Context, _ *read, b rowBatch) error {
 		for i, row := range b.rows {
 			f.appendRepaired(t, b.relation, row)

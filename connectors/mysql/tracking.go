@@ -230,9 +230,9 @@ func (t *table) keepsKey(before, after []column.Cell) bool {
 }
 
 // insertion returns the operation for an insert in the log. A copy may have returned the row
-// already.
+// already, and so may the refresh or the repair for which the insert has waited.
 func (t *table) insertion() string {
-	if t.at.Phase != complete && !t.isMultiset() {
+	if (t.at.Phase != complete || t.spools()) && !t.isMultiset() {
 		return connectors.OpUpdate
 	}
 	return connectors.OpInsert

@@ -22,12 +22,17 @@ import (
 //	end      apply the other changes
 //
 // The snapshots may also see the first few of the other changes. Applying an upsert or a delete by key again does
-// no harm, but applying a cascade does, and so does a change of a table without a key.
+// no harm, but applying a cascade may, and so does a change of a table without a key.
 type wave struct {
 	reads             []*read
 	accepted, stopped chan struct{}
 	isAligned         bool
 	spooled           []spooledTransaction // until it is aligned
+	// replaysDeletes means that the reads return rows of one relation with a key, and that the ledger has no rows
+	// of its descendants. The cascade of a delete may then be applied to rows that have already seen it. It only
+	// removes rows and sets columns to null, so it finds a row again only if a later change in the spool has
+	// written that row, and that change restores it.
+	replaysDeletes bool
 
 	apply  func(context.Context, *read, rowBatch) error
 	finish func(context.Context) error // after all reads have succeeded; may be nil
@@ -39,7 +44,8 @@ type spooledTransaction struct {
 	at       server.Offset
 	commitXA bool
 	end      int64 // the number that follows its last change
-	// cascades means that it triggers the action of a foreign key, or changes an ancestor without a key.
+	// cascades means that it triggers an action of a foreign key that must not be applied twice, or changes an
+	// ancestor without a key.
 	cascades bool
 }
 
@@ -65,7 +71,10 @@ func (f *feed) spool(t *table, c ledger.Change) {
 	}
 	last := &w.spooled[len(w.spooled)-1]
 	last.end = t.at.Ledger.Spooled
-	last.cascades = last.cascades || t.ledger.Acts(c) || (c.Table > 0 && t.ledger.Tables[c.Table].Multiset)
+	canReplay := w.replaysDeletes && c.After == nil
+	if (t.ledger.Acts(c) && !canReplay) || (c.Table > 0 && t.ledger.Tables[c.Table].Multiset) {
+		last.cascades = true
+	}
 }
 
 // advanceWave does whatever a table's reads allow by now. It must be called between transactions.
@@ -118,6 +127,9 @@ func (r *read) receive() (b rowBatch, ok bool) {
 	return b, ok
 }
 
+// manyDiscards is the number of unusable snapshots in a row at which the user gets a warning.
+const manyDiscards = 100
+
 // align waits for no snapshot. Once all are open, it reads the log up to them, and accepts or discards them.
 func (f *feed) align(ctx context.Context, t *table) error {
 	w := t.wave
@@ -142,7 +154,10 @@ func (f *feed) align(ctx context.Context, t *table) error {
 	}
 	seen, uncertain, cascades := w.divideSpool(t.at.Ledger.Drained)
 	if cascades || !t.toleratesDoubt(uncertain-seen) {
-		t.trouble.discarded++
+		if t.trouble.discarded++; t.trouble.discarded == manyDiscards {
+			f.logger.Warn("reading a table needs a moment without cascades, and without changes of rows that have no "+
+				"key; pause the writes to the table and its parents", "table", t.name.String())
+		}
 		return f.endWave(ctx, t, errDiscarded)
 	}
 	w.isAligned, w.spooled = true, nil
