@@ -110,7 +110,7 @@ func TestRefreshIsConsistent(t *testing.T) {
 }
 
 // monitor polls the server's status until the test ends. On MariaDB, each such query overwrites the
-// binlog offset that other sessions are reading as that of their snapshots.
+// Binlog_snapshot_position that another session may be reading.
 func monitor(t *testing.T, db *session) {
 	var poller sync.WaitGroup
 	s := db.Server.Session(t, "")

@@ -10,9 +10,9 @@ import (
 
 // Snapshot says which transactions of the binlog a consistent snapshot sees.
 //
-// Only a global lock would give the exact offset, so a few transactions are in doubt: those that
-// were committing while the snapshot was taken. MariaDB offers an offset without a lock, but it
-// may be wrong; see visibility.go.
+// The server reports the exact offset only under a global lock, so the transactions that commit
+// while the snapshot is taken are in doubt. MariaDB also reports an offset without a lock, but that
+// offset may be wrong; see visibility.go.
 type Snapshot struct {
 	End Offset // no transaction after it is visible
 
