@@ -67,7 +67,8 @@ CORES = $(shell getconf _NPROCESSORS_ONLN)
 JOBS = $(shell expr $(CORES) + 2)
 SLOWEST = ./test/sql/jobs ./test/engine/clusters
 SLOWEST_INTEGRATION = ./test/sql/jobs ./test/systems ./cmd/sabot ./connectors/mysql ./connectors/postgres
-SLOWEST_FULL = ./test/programs ./test/systems ./test/systems/mirrors ./cmd/sabot ./connectors/postgres ./terraform
+SLOWEST_FULL = ./test/programs ./test/systems ./test/systems/mirrors ./cmd/sabot ./connectors/postgres ./terraform \
+	./internal/startup
 SLOWEST_RACE = ./objstate ./objstate/segment
 SELECT = $(GO) run ./internal/testutil/selecttests
 
