@@ -155,7 +155,7 @@ build: ## build static binaries in bin/
 reference: ## generate docs/reference from the code
 	$(TEST) ./test/docs/reference ./cmd/sabot -run TestReferenceIsCurrent -update
 
-docs: .tools/mkdocs/installed ## build the documentation in bin/docs, and check its links; needs Python
+docs: mkdocs ## build the documentation in bin/docs, and check its links; needs Python
 	@NO_MKDOCS_2_WARNING=1 .tools/mkdocs/bin/python -B -m mkdocs build --strict -f docs/.site/mkdocs.yml
 	@echo "To read it at http://127.0.0.1:8000, run: python3 -m http.server -b 127.0.0.1 -d bin/docs"
 
@@ -187,10 +187,10 @@ lambda: ## package a job for AWS Lambda on arm64, or ARCH=amd64: make lambda JOB
 
 FUNCTION = http://127.0.0.1:9001/2015-03-31/functions/function/invocations
 
-lambda-local: $(or $(SABOT_RIE),.tools/aws-lambda-rie) ## run a job as a function on this machine: make lambda-local JOB=./examples/flights
+lambda-local: $(if $(SABOT_RIE),,rie) ## run a job as a function on this machine: make lambda-local JOB=./examples/flights
 	@$(GO) build -o bin/lambda/bootstrap $(or $(JOB),./lambda/bootstrap)
 	@echo "Take a turn with: curl -d '{}' $(FUNCTION)"
-	@$< --runtime-interface-emulator-address 127.0.0.1:9001 --runtime-api-address 127.0.0.1:9002 bin/lambda/bootstrap
+	@$(or $(SABOT_RIE),.tools/aws-lambda-rie) --runtime-interface-emulator-address 127.0.0.1:9001 --runtime-api-address 127.0.0.1:9002 bin/lambda/bootstrap
 
 cluster: ## run a job in a local cluster, on a folder or with STORE=minio
 	@localstack/cluster up

@@ -1,17 +1,28 @@
-# Installs the servers and tools that tests need, mostly into .tools. The Makefile includes this file.
-#
-# .python-version names Python 3.14, because pyiceberg and connectorx have no wheels for 3.15 yet.
+# Installs the servers and tools that tests and linters need. The Makefile includes this file. Most are installed by
+# .ci/tool, once for all clones, and get a link in .tools.
 
-.PHONY: integration-tools full-tools postgres postgres18 mysql mariadb helm minio versitygw azurite kafka
-.PHONY: iceberg-catalog kinesis terraform providers kubernetes awscli moto recipes sql-clients jdbc python-packages
-.PHONY: python-tools duckdb iceberg-readers iceberg-writers tpch rie uv
+.PHONY: lint-tools integration-tools full-tools gotestsum python-linters biome shellcheck
+.PHONY: postgres postgres18 mysql mariadb helm minio versitygw azurite kafka iceberg-catalog kinesis terraform providers
+.PHONY: kubernetes awscli moto recipes sql-clients jdbc python python3.12 python-packages python-tools duckdb
+.PHONY: iceberg-readers iceberg-writers tpch rie uv mkdocs released
+
+TOOL = @GO="$(GO)" .ci/tool
+
+# The wheel and the runner are tested on the latest Python. pyiceberg and connectorx have no wheels for it yet, so their
+# environments use the version in .python-version.
+PYTHON = python3.15
+OLDER_PYTHON = python$(shell cat .python-version)
+
+TERRAFORM_IN_PATH = $(or $(SABOT_TERRAFORM),$(shell command -v tofu || command -v terraform))
 
 # A tool that a variable names is not installed again.
+lint-tools: python-linters biome shellcheck $(if $(TERRAFORM_IN_PATH),,terraform)
+
 integration-tools: postgres $(if $(SABOT_MINIO),,minio) $(if $(SABOT_KAFKA),,kafka)
 integration-tools: $(if $(SABOT_DUCKDB)$(shell command -v duckdb),,duckdb) $(if $(SABOT_TPCH),,tpch)
 integration-tools: $(if $(SABOT_ICEBERG_READERS),,iceberg-readers) $(if $(SABOT_POSTGRES18),,postgres18)
 integration-tools: $(if $(SABOT_MYSQL),,mysql) $(if $(SABOT_MARIADB),,mariadb)
-integration-tools: python-packages
+integration-tools: python python-packages released lint-tools
 	@.ci/need curl curl
 
 full-tools: integration-tools helm python-tools recipes awscli $(if $(SABOT_VERSITYGW),,versitygw) $(if $(SABOT_AZURITE),,azurite)
@@ -19,7 +30,7 @@ full-tools: $(if $(SABOT_KINESIS),,kinesis) $(if $(SABOT_MOTO),,moto) $(if $(SAB
 full-tools: $(if $(SABOT_SQL_CLIENTS),,sql-clients) $(if $(SABOT_JDBC),,jdbc)
 full-tools: $(if $(SABOT_ICEBERG_CATALOG),,iceberg-catalog) $(if $(SABOT_ICEBERG_WRITERS),,iceberg-writers)
 full-tools: $(if $(SABOT_PROVIDERS),,providers) $(if $(SABOT_KUBERNETES),,kubernetes)
-full-tools: $(if $(SABOT_TERRAFORM)$(shell command -v tofu || command -v terraform),,terraform)
+full-tools: $(if $(TERRAFORM_IN_PATH),,terraform)
 	@.ci/need chromium chromium chromium-browser google-chrome
 	@.ci/need fish fish
 	@.ci/need zsh zsh
@@ -30,6 +41,24 @@ full-tools: $(if $(SABOT_TERRAFORM)$(shell command -v tofu || command -v terrafo
 	@test -f /usr/include/google/protobuf/timestamp.proto || .ci/need libprotobuf-dev timestamp.proto
 	@.ci/need systemd systemd-analyze
 
+# The commit whose buckets and documentation test/upgrade holds today's code to. Only a release may change it.
+RELEASED = e299e9c6379c9a5054b3026622bd22b704127278
+
+released: ## build the last release, for the tests of upgrades; needs the Git history
+	$(TOOL) released 'mkdir "$$dir"; git archive $(RELEASED) | tar -x -C "$$dir"; $(GO) build -C "$$dir" -o bin/ ./cmd/sabot'
+
+gotestsum:
+	$(TOOL) gotestsum=gotestsum 'from_go gotest.tools/gotestsum@v1.13.0'
+
+python-linters:
+	$(TOOL) python-linters 'from_pip $(PYTHON) -r python/tests/requirements.txt -r python/tests/requirements-lint.txt'
+
+biome:
+	$(TOOL) biome=node_modules/.bin/biome 'from_npm @biomejs/biome@2.6.13'
+
+shellcheck:
+	$(TOOL) shellcheck=bin/shellcheck 'from_conda shellcheck=0.11.0'
+
 postgres:
 	@.ci/need postgresql initdb /usr/lib/postgresql/*/bin/initdb
 	@.ci/need pgbouncer pgbouncer /usr/sbin/pgbouncer
@@ -37,225 +66,123 @@ postgres:
 
 POSTGRES18 = $(or $(SABOT_POSTGRES18),$(CURDIR)/.tools/conda/postgres18/bin)
 
-postgres18: .tools/conda/postgres18/bin/initdb ## install PostgreSQL 18 for tests; needs micromamba
+postgres18: ## install PostgreSQL 18 for tests; needs micromamba
+	$(TOOL) conda/postgres18 'from_conda postgresql=18'
 
-.tools/conda/postgres18/bin/initdb:
-	micromamba create -y -q -p $(CURDIR)/.tools/conda/postgres18 -c conda-forge postgresql=18
-
-mysql: .tools/conda/mysql/bin/mysqld ## install MySQL 8.4 for tests; needs micromamba
-
-.tools/conda/mysql/bin/mysqld:
-	micromamba create -y -q -p $(CURDIR)/.tools/conda/mysql -c conda-forge mysql-server=8.4
+mysql: ## install MySQL 8.4 for tests; needs micromamba
+	$(TOOL) conda/mysql 'from_conda mysql-server=8.4'
 
 mariadb: ## install MariaDB for tests; needs root on Debian
 	@.ci/need mariadb-server mariadbd /usr/sbin/mariadbd
 
 helm:
-	@command -v helm >/dev/null || test -x .tools/conda/helm/bin/helm || \
-		micromamba create -y -q -p $(CURDIR)/.tools/conda/helm -c conda-forge kubernetes-helm
-
-MINIO_VERSION = v0.0.0-20260212201848-7aac2a2c5b7c
-
-minio: .tools/minio ## build the MinIO server for tests and make cluster (about three minutes)
+	$(if $(shell command -v helm),,$(TOOL) conda/helm 'from_conda kubernetes-helm')
 
 # conda-forge's latest version ignores conditions on writes.
-.tools/minio:
-	GOBIN=$(CURDIR)/.tools GOFLAGS=-mod=mod $(GO) install github.com/minio/minio@$(MINIO_VERSION)
+minio: ## build the MinIO server for tests and make cluster (about three minutes)
+	$(TOOL) minio=minio 'from_go github.com/minio/minio@v0.0.0-20260212201848-7aac2a2c5b7c'
 
-VERSITYGW_VERSION = v1.8.0
-AZURITE_VERSION = 3.38.0
+versitygw: ## build the versitygw server for tests
+	$(TOOL) versitygw=versitygw 'from_go github.com/versity/versitygw/cmd/versitygw@v1.8.0'
 
-versitygw: .tools/versitygw ## build the versitygw server for tests
+azurite: ## install the Azurite emulator for tests; needs Node and npm
+	$(TOOL) azurite 'from_npm azurite@3.38.0'
 
-.tools/versitygw:
-	GOBIN=$(CURDIR)/.tools GOFLAGS=-mod=mod $(GO) install github.com/versity/versitygw/cmd/versitygw@$(VERSITYGW_VERSION)
+kafka: ## fetch Apache Kafka for tests; needs Java 25 and Maven
+	$(TOOL) kafka 'from_pom internal/testutil/servertest/kafka.pom.xml'
 
-azurite: .tools/azurite/node_modules/.bin/azurite-blob ## install the Azurite emulator for tests; needs Node and npm
+iceberg-catalog: ## fetch Apache Iceberg's REST catalog and reader for tests; needs Java 25 and Maven
+	$(TOOL) iceberg-catalog 'from_pom internal/testutil/servertest/iceberg.pom.xml'
 
-.tools/azurite/node_modules/.bin/azurite-blob:
-	mkdir -p .tools/azurite
-	npm install --silent --no-audit --no-fund --ignore-scripts --prefix .tools/azurite azurite@$(AZURITE_VERSION)
+kinesis: ## install the kinesis-mock server for tests; needs Node and npm
+	$(TOOL) kinesis 'from_npm kinesis-local@0.6.2'
 
-kafka: .tools/kafka ## fetch Apache Kafka for tests; needs Java 25 and Maven
+terraform: ## install OpenTofu for the tests of the Terraform modules; needs micromamba
+	$(TOOL) tofu=bin/tofu 'from_conda opentofu=1.11.5'
 
-.tools/kafka: internal/testutil/servertest/kafka.pom.xml
-	@.ci/need maven mvn
-	rm -rf $@
-	mvn -q -f internal/testutil/servertest/kafka.pom.xml dependency:copy-dependencies -DoutputDirectory=$(CURDIR)/.tools/kafka \
-		-DincludeScope=runtime
-	touch .tools/kafka
+providers: ## install Terraform's AWS and Helm providers for tests (1.4 GB); needs micromamba
+	$(TOOL) conda/providers 'from_conda terraform-provider-aws=6.46.0 terraform-provider-helm=3.1.2'
 
-iceberg-catalog: .tools/iceberg-catalog ## fetch Apache Iceberg's REST catalog and reader for tests; needs Java 25 and Maven
+kubernetes: ## install a Kubernetes control plane for tests; needs micromamba
+	$(TOOL) conda/kubernetes 'from_conda kubernetes-server=1.34.3 etcd=3.4.16'
 
-.tools/iceberg-catalog: internal/testutil/servertest/iceberg.pom.xml
-	@.ci/need maven mvn
-	rm -rf $@
-	mvn -q -f $< dependency:copy-dependencies -DincludeScope=runtime -DoutputDirectory=$(CURDIR)/$@
-	touch $@
+awscli: ## install the AWS command line for tests; needs micromamba
+	$(TOOL) conda/awscli 'from_conda awscli=2'
 
-KINESIS_VERSION = 0.6.2
+moto: ## install moto, which imitates AWS, for tests; needs Python
+	$(TOOL) moto 'from_pip $(PYTHON) "moto[server]==5.2.7"'
 
-kinesis: .tools/kinesis/node_modules/kinesis-local ## install the kinesis-mock server for tests; needs Node and npm
+recipes: ## install what the Python connectors in examples need, for tests; needs Python and micromamba
+	$(TOOL) recipes 'from_pip $(PYTHON) -r examples/connectors/testdata/requirements.txt'
+	$(TOOL) conda/mongodb 'from_conda mongodb=8'
 
-.tools/kinesis/node_modules/kinesis-local:
-	mkdir -p .tools/kinesis
-	npm install --silent --no-audit --no-fund --ignore-scripts --prefix .tools/kinesis kinesis-local@$(KINESIS_VERSION)
+CLIENTS = internal/sql/server/testdata/tools
 
-TOFU_VERSION = 1.11.5
-MOTO_VERSION = 5.2.7
+# dbt and Superset each need their own versions of common libraries. Those of Superset have no wheels for a later
+# Python than 3.12.
+sql-clients: python3.12 ## install clients for the tests of the SQL server; needs Python, npm and micromamba
+	$(TOOL) clients 'from_pip $(OLDER_PYTHON) -r $(CLIENTS)/clients.txt'
+	$(TOOL) dbt 'from_pip $(PYTHON) -r $(CLIENTS)/dbt.txt'
+	$(TOOL) superset 'from_pip .tools/conda/python3.12/bin/python -r $(CLIENTS)/superset.txt'
+	$(TOOL) node-postgres 'from_npm pg@8.23.1'
 
-terraform: .tools/tofu ## install OpenTofu for the tests of the Terraform modules; needs micromamba
+python3.12:
+	$(TOOL) conda/python3.12 'from_conda python=3.12'
 
-.tools/tofu:
-	@mkdir -p .tools
-	@if command -v micromamba >/dev/null && \
-		micromamba create -y -q -p $(CURDIR)/.tools/conda/tofu -c conda-forge opentofu=$(TOFU_VERSION); then \
-		ln -s conda/tofu/bin/tofu .tools/tofu; \
-	else \
-		echo "Install OpenTofu (https://opentofu.org/docs/intro/install) or Terraform: tests find it in PATH." >&2; exit 1; \
-	fi
+jdbc: ## install the JDBC driver of Postgres, for the tests of the SQL server; needs Maven
+	$(TOOL) postgresql.jar=postgresql-42.7.15.jar 'from_maven org.postgresql:postgresql:42.7.15 "$$dir"'
 
-PROVIDERS = terraform-provider-aws=6.46.0 terraform-provider-helm=3.1.2
+# Tests find this interpreter first in their PATH.
+python:
+	$(TOOL) python 'from_pip $(PYTHON)'
 
-providers: .tools/conda/providers/plugins ## install Terraform's AWS and Helm providers for tests (1.4 GB); needs micromamba
+# The tests install these into a new environment, without a network.
+DOWNLOAD = $(PYTHON) -m pip download -q --disable-pip-version-check --only-binary :all: -d "$$dir" -r
 
-.tools/conda/providers/plugins:
-	micromamba create -y -q -p $(CURDIR)/.tools/conda/providers -c conda-forge $(PROVIDERS)
+python-packages: ## download pyarrow, cloudpickle and pytest, for the tests of the wheel; needs Python
+	$(TOOL) python-packages '$(DOWNLOAD) python/tests/requirements.txt'
 
-kubernetes: .tools/conda/kubernetes/bin/kube-apiserver ## install a Kubernetes control plane for tests; needs micromamba
-
-.tools/conda/kubernetes/bin/kube-apiserver:
-	micromamba create -y -q -p $(CURDIR)/.tools/conda/kubernetes -c conda-forge kubernetes-server=1.34.3 etcd=3.4.16
-
-awscli: .tools/conda/awscli/bin/aws ## install the AWS command line for tests; needs micromamba
-
-.tools/conda/awscli/bin/aws:
-	micromamba create -y -q -p $(CURDIR)/.tools/conda/awscli -c conda-forge awscli=2
-
-moto: .tools/moto/bin/moto_server ## install moto, which imitates AWS, for tests; needs Python
-
-.tools/moto/bin/moto_server:
-	python3 -m venv --system-site-packages .tools/moto
-	.tools/moto/bin/pip install -q --disable-pip-version-check 'moto[server]==$(MOTO_VERSION)'
-
-recipes: .tools/recipes/installed .tools/conda/mongodb/bin/mongod ## install what the Python connectors in examples need, for tests; needs Python and micromamba
-
-.tools/recipes/installed: examples/connectors/testdata/requirements.txt
-	python3 -m venv --clear $(@D)
-	$(@D)/bin/pip install -q --disable-pip-version-check -r $<
-	@touch $@
-
-.tools/conda/mongodb/bin/mongod:
-	micromamba create -y -q -p $(CURDIR)/.tools/conda/mongodb -c conda-forge mongodb=8
-
-sql-clients: .tools/clients/installed .tools/node-postgres/node_modules/pg ## install clients for the tests of the SQL server; needs Python, npm and micromamba
-sql-clients: .tools/dbt/installed .tools/superset/installed
-
-# dbt and Superset each need their own versions of common libraries.
-.tools/clients/installed .tools/dbt/installed .tools/superset/installed: .tools/%/installed: internal/sql/server/testdata/tools/%.txt
-	$(CLIENT_PYTHON) -m venv --clear $(@D)
-	$(@D)/bin/pip install -q --disable-pip-version-check -r $<
-	@touch $@
-
-CLIENT_PYTHON = python3
-
-# Superset requires versions of pandas and NumPy that have no wheels for a later Python than 3.12.
-.tools/superset/installed: CLIENT_PYTHON = .tools/conda/python3.12/bin/python
-.tools/superset/installed: | .tools/conda/python3.12/bin/python
-
-.tools/conda/python3.12/bin/python:
-	micromamba create -y -q -p $(CURDIR)/.tools/conda/python3.12 -c conda-forge python=3.12
-
-.tools/node-postgres/node_modules/pg:
-	mkdir -p .tools/node-postgres
-	npm install --silent --no-audit --no-fund --ignore-scripts --prefix .tools/node-postgres pg@8.23.1
-
-jdbc: .tools/postgresql.jar ## install the JDBC driver of Postgres, for the tests of the SQL server; needs Maven
-
-.tools/postgresql.jar:
-	mvn -q dependency:copy -Dartifact=org.postgresql:postgresql:42.7.15 -DoutputDirectory=.tools -Dmdep.stripVersion
-
-python-packages: .tools/python-packages/requirements ## download pyarrow, cloudpickle and pytest, for the tests of the wheel; needs Python
-
-python-tools: .tools/python-packages/requirements-full ## download Jupyter's kernel, pandas, Polars, mypy and twine, for the same tests
-
-# The tests install these into a new environment, without a network. The wheels fit only the interpreter that
-# has downloaded them, so the tests create their environment with the one in venv.
-.tools/python-packages/%: python/tests/%.txt
-	python3 -m venv --clear $(@D)/venv
-	$(@D)/venv/bin/pip download -q --disable-pip-version-check --only-binary :all: -d $(@D) -r $<
-	@touch $@
+python-tools: ## download Jupyter's kernel, pandas, Polars and twine, for the same tests
+	$(TOOL) python-tools '$(DOWNLOAD) python/tests/requirements-full.txt'
 
 # The extension with the queries of TPC-H must have the same version, and there is none for DuckDB 2 yet.
 DUCKDB_VERSION = 1.5.1
 
-duckdb: .tools/duckdb ## install DuckDB, which computes the expected answers of random queries, for tests; needs micromamba
-
-.tools/duckdb:
-	@mkdir -p .tools
-	@if command -v micromamba >/dev/null && \
-		micromamba create -y -q -p $(CURDIR)/.tools/conda/duckdb -c conda-forge duckdb-cli=$(DUCKDB_VERSION); then \
-		ln -s conda/duckdb/bin/duckdb .tools/duckdb; \
-	else \
-		echo "Install DuckDB (https://duckdb.org/docs/installation): tests find it in PATH." >&2; exit 1; \
-	fi
-
-iceberg-readers: .tools/iceberg/installed ## install pyiceberg and DuckDB, which read Iceberg tables in tests; needs Python
+duckdb: ## install DuckDB, which computes the expected answers of random queries, for tests; needs micromamba
+	$(TOOL) duckdb=bin/duckdb 'from_conda duckdb-cli=$(DUCKDB_VERSION)'
 
 # DuckDB checks the signatures of its extensions. They must have DuckDB's version, and there are none for 2.0.1.
-.tools/iceberg/installed:
-	python3 -m venv .tools/iceberg
-	.tools/iceberg/bin/pip install -q --disable-pip-version-check 'pyiceberg[pyarrow,glue]==0.12.0' duckdb==2.0.0 \
-		duckdb-extension-iceberg==2.0.0 duckdb-extension-avro==2.0.0
-	@touch $@
+DUCKDB_FOR_ICEBERG = duckdb==2.0.0 duckdb-extension-iceberg==2.0.0 duckdb-extension-avro==2.0.0
 
-iceberg-writers: .tools/iceberg-writers/installed ## install Spark, DuckDB and pyiceberg, which write Iceberg tables in tests; needs Python, Java 25 and Maven
-
-HADOOP_VERSION = 3.5.0
+iceberg-readers: ## install pyiceberg and DuckDB, which read Iceberg tables in tests; needs Python
+	$(TOOL) iceberg 'from_pip $(OLDER_PYTHON) "pyiceberg[pyarrow,glue]==0.12.0" $(DUCKDB_FOR_ICEBERG)'
 
 # Iceberg has no jar for a later Spark than 4.1. The Hadoop in that Spark fails on Java 25, so it is replaced.
-.tools/iceberg-writers/installed:
-	@.ci/need maven mvn
-	python3 -m venv --clear $(@D)
-	$(@D)/bin/pip install -q --disable-pip-version-check 'pyiceberg[pyarrow,pyiceberg-core]==0.12.0' pyspark==4.1.4 duckdb==2.0.0 \
-		duckdb-extension-iceberg==2.0.0 duckdb-extension-avro==2.0.0 duckdb-extension-httpfs==2.0.0
-	mvn -q dependency:copy -Dartifact=org.apache.iceberg:iceberg-spark-runtime-4.1_2.13:1.12.0 -DoutputDirectory=$(CURDIR)/$(@D)
-	jars=$$(echo $(CURDIR)/$(@D)/lib/python*/site-packages/pyspark/jars) && rm "$$jars"/hadoop-client-*.jar && \
-		for part in api runtime; do \
-			mvn -q dependency:copy -Dartifact=org.apache.hadoop:hadoop-client-$$part:$(HADOOP_VERSION) \
-				-DoutputDirectory="$$jars" || exit; \
-		done
-	@touch $@
+ICEBERG_WRITERS = from_pip $(OLDER_PYTHON) "pyiceberg[pyarrow,pyiceberg-core]==0.12.0" pyspark==4.1.4 \
+	$(DUCKDB_FOR_ICEBERG) duckdb-extension-httpfs==2.0.0; \
+	from_maven org.apache.iceberg:iceberg-spark-runtime-4.1_2.13:1.12.0 "$$dir"; \
+	jars=$$(echo "$$dir"/lib/python*/site-packages/pyspark/jars); \
+	rm "$$jars"/hadoop-client-*.jar; \
+	from_maven org.apache.hadoop:hadoop-client-api:3.5.0 "$$jars"; \
+	from_maven org.apache.hadoop:hadoop-client-runtime:3.5.0 "$$jars"
 
-TPCHGEN_VERSION = 4.0.0
-TPCH_DUCKDB = $(or $(SABOT_DUCKDB),.tools/duckdb)
-
-tpch: .tools/tpch/queries.json ## install the data generator and the queries of TPC-H, for tests; needs Python
+iceberg-writers: ## install Spark, DuckDB and pyiceberg, which write Iceberg tables in tests; needs Python, Java 25 and Maven
+	$(TOOL) iceberg-writers '$(ICEBERG_WRITERS)'
 
 # The queries come from DuckDB's extension, whose signature DuckDB checks.
-.tools/tpch/queries.json: | $(TPCH_DUCKDB)
-	python3 -m venv .tools/tpch
-	.tools/tpch/bin/pip install -q --disable-pip-version-check --no-deps \
-		tpchgen-cli==$(TPCHGEN_VERSION) duckdb-extension-tpch==$(DUCKDB_VERSION)
-	$(TPCH_DUCKDB) -bail -json -c "LOAD '$$(find $(CURDIR)/.tools/tpch -name tpch.duckdb_extension)'; FROM tpch_queries()" >$@.tmp
-	mv $@.tmp $@
+TPCH = from_pip $(PYTHON) --no-deps tpchgen-cli==4.0.0 duckdb-extension-tpch==$(DUCKDB_VERSION); \
+	$(or $(SABOT_DUCKDB),.tools/duckdb) -bail -json >"$$dir/queries.json" \
+	-c "LOAD \"$$(find "$$dir" -name tpch.duckdb_extension)\"; FROM tpch_queries()"
 
-RIE_VERSION = v0.0.0-20261030222936-bef5c4ba774d
+tpch: $(if $(SABOT_DUCKDB),,duckdb) ## install the data generator and the queries of TPC-H, for tests; needs Python
+	$(TOOL) tpch '$(TPCH)'
 
-rie: .tools/aws-lambda-rie ## build AWS's emulator of Lambda, the Runtime Interface Emulator
+rie: ## build AWS's emulator of Lambda, the Runtime Interface Emulator
+	$(TOOL) aws-lambda-rie=aws-lambda-rie \
+		'from_go github.com/aws/aws-lambda-runtime-interface-emulator/cmd/aws-lambda-rie@v0.0.0-20261030222936-bef5c4ba774d'
 
-.tools/aws-lambda-rie:
-	GOBIN=$(CURDIR)/.tools GOFLAGS=-mod=mod $(GO) install github.com/aws/aws-lambda-runtime-interface-emulator/cmd/aws-lambda-rie@$(RIE_VERSION)
+uv: ## install uv, which installs a job's requirements into its image; needs Python
+	$(TOOL) uv 'from_pip python3 uv==0.14.1'
 
-UV_VERSION = 0.14.1
-
-uv: .tools/uv/bin/uv ## install uv, which installs a job's requirements into its image; needs Python
-
-.tools/uv/bin/uv:
-	python3 -m venv .tools/uv
-	.tools/uv/bin/pip install -q --disable-pip-version-check uv==$(UV_VERSION)
-
-.tools/mkdocs/installed: docs/.site/requirements.txt
-	python3 -m venv --clear .tools/mkdocs
-	.tools/mkdocs/bin/pip install -q --disable-pip-version-check -r $<
-	@touch $@
+mkdocs:
+	$(TOOL) mkdocs 'from_pip $(PYTHON) -r docs/.site/requirements.txt'

@@ -5,7 +5,8 @@
 //
 // Before any test runs, the package removes all environment variables except those that find tools,
 // and replaces the home folder with an empty one. The time zone is UTC, and the AWS SDK does not
-// ask for an instance role. Processes that a test starts inherit all this.
+// ask for an instance role. If make has installed a Python for the tests, that is python3. Processes
+// that a test starts inherit all this.
 //
 // The exception is the go command, which needs the user's build cache, settings and proxy. A script
 // at the front of PATH restores them for it.
@@ -27,6 +28,8 @@ import (
 	"runtime/debug"
 	"slices"
 	"strings"
+
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 // kept has the patterns of the variables that tests inherit.
@@ -59,7 +62,7 @@ func init() {
 
 // economize saves CPU time in the lower tiers. The full tier measures memory, so it keeps the defaults.
 func economize() error {
-	if tier := os.Getenv("SABOT_TIER"); tier != "unit" && tier != "integration" {
+	if name := os.Getenv("SABOT_TIER"); name != "unit" && name != "integration" {
 		return nil
 	}
 	// Most tests and their programs have a heap of a few MB, which the default would collect many
@@ -90,9 +93,10 @@ func isolate() error {
 			}
 		}
 	}
+	folders := []string{tools, tier.Tool("python/bin"), os.Getenv("PATH")}
 	for name, value := range map[string]string{
 		"HOME":                      home,
-		"PATH":                      tools + string(os.PathListSeparator) + os.Getenv("PATH"),
+		"PATH":                      strings.Join(folders, string(os.PathListSeparator)),
 		"TZ":                        "UTC",
 		"AWS_EC2_METADATA_DISABLED": "true",
 	} {
