@@ -1,5 +1,5 @@
-// Package programtest builds the repository's programs for the tests that run them. Linking takes
-// seconds, so a test binary builds each program only once, and tests must not modify the files.
+// Package programtest builds programs for tests, and runs them. Linking takes seconds, so a test
+// binary builds each program of the repository only once, and tests must not modify the files.
 package programtest
 
 import (
