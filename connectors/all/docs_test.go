@@ -2,9 +2,10 @@ package all
 
 import (
 	"bytes"
+	"io/fs"
 	"os"
-	"path/filepath"
 	"regexp"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -17,19 +18,12 @@ import (
 	"github.com/sabot-stream/sabot/internal/parser"
 	"github.com/sabot-stream/sabot/internal/sql/declared"
 	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
+	"github.com/sabot-stream/sabot/internal/testutil/released"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
+// codeBlock matches a fenced block. The groups are its language and its content.
 var codeBlock = regexp.MustCompile("(?s)```(\\w+)[^\n]*\n(.*?)```\n")
-
-// codeBlocks returns each fenced block of a page, followed by its language and its content.
-func codeBlocks(t *testing.T, path string) [][]string {
-	t.Helper()
-	page, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return codeBlock.FindAllStringSubmatch(string(page), -1)
-}
 
 // declaredTables parses a script, and returns its tables with connectors.
 func declaredTables(t *testing.T, script string) (tables []*declared.Table) {
@@ -59,15 +53,19 @@ func TestTablesInDocs(t *testing.T) {
 	t.Setenv("MYSQL_URL", "mysql://sabot@localhost/shop")
 	t.Setenv("table", "orders") // the parameter of an example
 	t.Setenv("WAREHOUSE", "postgres://sabot@localhost/warehouse")
-	pages, _ := filepath.Glob("../../docs/connectors/*.md")
+	pages, _ := fs.Glob(os.DirFS(tier.Root()), "docs/connectors/*.md")
 	for _, guide := range []string{"write/chaining", "write/joins", "operate/lambda", "write/sqljobs"} {
-		pages = append(pages, "../../docs/"+guide+".md")
+		pages = append(pages, "docs/"+guide+".md")
 	}
 	count := 0
 	for _, page := range pages {
-		for _, b := range codeBlocks(t, page) {
+		if page == "docs/connectors/writing.md" {
+			continue // It has no fenced blocks.
+		}
+		released.Examples(t, page, blocksOf, func(t *testing.T, block string) {
+			b := codeBlock.FindStringSubmatch(block)
 			if b[1] != "sql" {
-				continue
+				return
 			}
 			for _, table := range declaredTables(t, b[2]) {
 				count++
@@ -79,16 +77,28 @@ func TestTablesInDocs(t *testing.T) {
 					t.Errorf("%s: %v\n%s", page, err, b[2])
 				}
 			}
-		}
+		})
 	}
 	if count < 30 {
 		t.Errorf("found only %d tables", count)
 	}
 }
 
+// blocksOf returns the fenced blocks of a page, named by their numbers.
+func blocksOf(page string) (blocks []released.Example) {
+	for i, text := range codeBlock.FindAllString(page, -1) {
+		blocks = append(blocks, released.Example{Name: strconv.Itoa(i + 1), Text: text})
+	}
+	return blocks
+}
+
 // Where messages and rows follow a table on the page about formats, the messages decode to the rows.
 func TestFormatsPage(t *testing.T) {
-	blocks := codeBlocks(t, "../../docs/connectors/formats.md")
+	released.Examples(t, "docs/connectors/formats.md", released.Whole, decodeMessages)
+}
+
+func decodeMessages(t *testing.T, page string) {
+	blocks := codeBlock.FindAllStringSubmatch(page, -1)
 	decoded := 0
 	for i, b := range blocks[:len(blocks)-2] {
 		messages, rows := blocks[i+1], blocks[i+2]

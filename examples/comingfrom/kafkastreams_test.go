@@ -16,6 +16,10 @@ import (
 
 func TestSQLOnTopics(t *testing.T) {
 	tier.Integration(t)
+	withSection(t, "start/coming-from", "Kafka Streams", runOnTopics)
+}
+
+func runOnTopics(t *testing.T, p page) {
 	cluster, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(1, "orders", "customers"))
 	check(t, err)
 	defer cluster.Close()
@@ -23,7 +27,7 @@ func TestSQLOnTopics(t *testing.T) {
 	check(t, err)
 	defer client.Close()
 
-	p, o := readSection(t, "start/coming-from", "Kafka Streams"), inMemory()
+	o := inMemory()
 	for _, b := range p {
 		topic, isInput := strings.CutSuffix(b.name, ".topic")
 		if !isInput {

@@ -17,6 +17,7 @@ import (
 	"github.com/sabot-stream/sabot/connectors/all"
 	"github.com/sabot-stream/sabot/internal/sql/session"
 	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
+	"github.com/sabot-stream/sabot/internal/testutil/released"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/objstore/mem"
 	"github.com/sabot-stream/sabot/run"
@@ -45,18 +46,25 @@ func check(t *testing.T, err error) {
 	}
 }
 
-// readSection returns the blocks under a second-level heading of a page.
-func readSection(t *testing.T, name, heading string) (p page) {
+// withSection runs a test with the blocks under a second-level heading of a page. If the last
+// release has other blocks there, it also runs the test with those.
+func withSection(t *testing.T, name, heading string, test func(*testing.T, page)) {
 	t.Helper()
-	_, text, found := strings.Cut(read(t, "../../docs/"+name+".md"), "\n## "+heading+"\n")
-	if !found {
-		t.Fatalf("docs/%s.md has no section %q", name, heading)
+	split := func(text string) []released.Example {
+		_, text, found := strings.Cut(text, "\n## "+heading+"\n")
+		if !found {
+			return nil
+		}
+		text, _, _ = strings.Cut(text, "\n## ")
+		return []released.Example{{Name: heading, Text: strings.Join(fence.FindAllString(text, -1), "\n")}}
 	}
-	text, _, _ = strings.Cut(text, "\n## ")
-	for _, m := range fence.FindAllStringSubmatch(text, -1) {
-		p = append(p, block{m[1], m[2], m[3]})
-	}
-	return p
+	released.Examples(t, "docs/"+name+".md", split, func(t *testing.T, text string) {
+		var p page
+		for _, m := range fence.FindAllStringSubmatch(text, -1) {
+			p = append(p, block{m[1], m[2], m[3]})
+		}
+		test(t, p)
+	})
 }
 
 // job returns the job that the unnamed SQL blocks form.
@@ -119,26 +127,33 @@ func TestGoBlocksAreTested(t *testing.T) {
 	for _, name := range []string{"Flink", "Kafka Streams", "Spark"} {
 		file := strings.ToLower(strings.ReplaceAll(name, " ", "")) + "_test.go"
 		source := unindented(read(t, file))
-		for _, b := range readSection(t, "start/coming-from", name) {
-			if b.language == "go" && !strings.Contains(source, unindented(b.text)) {
-				t.Errorf("%s lacks this block of the section %s:\n%s", file, name, b.text)
+		withSection(t, "start/coming-from", name, func(t *testing.T, p page) {
+			for _, b := range p {
+				if b.language == "go" && !strings.Contains(source, unindented(b.text)) {
+					t.Errorf("%s lacks this block of the section %s:\n%s", file, name, b.text)
+				}
 			}
-		}
+		})
 	}
 }
 
 func TestSQLOnFiles(t *testing.T) {
 	tier.Integration(t)
-	p, o := readSection(t, "start/coming-from", "Flink"), inMemory()
-	p.enterFolder(t)
-	_, err := run.Run(t.Context(), p.job(), o)
-	check(t, err)
-	p.expectResults(t, o, "shop")
+	withSection(t, "start/coming-from", "Flink", func(t *testing.T, p page) {
+		o := inMemory()
+		p.enterFolder(t)
+		_, err := run.Run(t.Context(), p.job(), o)
+		check(t, err)
+		p.expectResults(t, o, "shop")
+	})
 }
 
 func TestTickPage(t *testing.T) {
 	tier.Integration(t)
-	p := readSection(t, "connectors/http", "Schedules")
+	withSection(t, "connectors/http", "Schedules", runOnTwoDays)
+}
+
+func runOnTwoDays(t *testing.T, p page) {
 	synctest.Test(t, func(t *testing.T) {
 		o := inMemory()
 		o.UntilIdle = true

@@ -6,11 +6,13 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"strconv"
 	"strings"
 	"testing"
 
 	"github.com/sabot-stream/sabot/connectors/all"
 	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
+	"github.com/sabot-stream/sabot/internal/testutil/released"
 )
 
 func readText(t *testing.T, path string) string {
@@ -49,13 +51,16 @@ func TestFiles(t *testing.T) {
 
 func TestGuide(t *testing.T) {
 	example := regexp.MustCompile("(?s)```sql\n(.*?)```.*?```slt\n(.*?)```")
-	examples := example.FindAllStringSubmatch(readText(t, "../../docs/write/testing.md"), -1)
-	if len(examples) == 0 {
-		t.Fatal("the guide has no examples")
+	split := func(page string) (examples []released.Example) {
+		for i, text := range example.FindAllString(page, -1) {
+			examples = append(examples, released.Example{Name: strconv.Itoa(i + 1), Text: text})
+		}
+		return examples
 	}
-	for _, e := range examples {
-		mustPass(t, e[1], writeTest(t, e[2]))
-	}
+	released.Examples(t, "docs/write/testing.md", split, func(t *testing.T, text string) {
+		blocks := example.FindStringSubmatch(text)
+		mustPass(t, blocks[1], writeTest(t, blocks[2]))
+	})
 }
 
 const (

@@ -13,6 +13,7 @@ import (
 
 	"github.com/sabot-stream/sabot/connectors/all"
 	"github.com/sabot-stream/sabot/internal/sql/session"
+	"github.com/sabot-stream/sabot/internal/testutil/released"
 	"github.com/sabot-stream/sabot/objstore/mem"
 	"github.com/sabot-stream/sabot/run"
 	"github.com/sabot-stream/sabot/sqljob"
@@ -29,54 +30,53 @@ const maxRecipe = 15
 
 // Each job of the cookbook turns its input into its output.
 func TestCookbook(t *testing.T) {
-	text, err := os.ReadFile("../../docs/start/cookbook.md")
-	if err != nil {
+	released.Examples(t, "docs/start/cookbook.md", recipesIn, runRecipe)
+}
+
+func recipesIn(page string) (recipes []released.Example) {
+	for _, recipe := range strings.Split(page, "\n## ")[1:] {
+		title, _, _ := strings.Cut(recipe, "\n")
+		recipes = append(recipes, released.Example{Name: strings.ReplaceAll(title, ",", ""), Text: recipe})
+	}
+	return recipes
+}
+
+func runRecipe(t *testing.T, recipe string) {
+	job, files := recipeJob.FindStringSubmatch(recipe), map[string]string{}
+	for _, f := range recipeFile.FindAllStringSubmatch(recipe, -1) {
+		files[f[1]] = f[2]
+		if strings.HasSuffix(f[1], ".gz") {
+			var compressed strings.Builder
+			w := gzip.NewWriter(&compressed)
+			if _, err := w.Write([]byte(f[2])); err != nil || w.Close() != nil {
+				t.Fatal(err)
+			}
+			files[f[1]] = compressed.String()
+		}
+	}
+	if job == nil || files[job[2]] == "" {
+		t.Fatal("the recipe has no job or no output")
+	}
+	if n := strings.Count(job[1], "\n"); n > maxRecipe {
+		t.Errorf("the job has %d lines, want at most %d", n, maxRecipe)
+	}
+	want := slices.Sorted(strings.Lines(files[job[2]]))
+	delete(files, job[2])
+	t.Chdir(t.TempDir())
+	for name, text := range files {
+		must(t, os.MkdirAll(filepath.Dir(name), 0o755))
+		must(t, os.WriteFile(name, []byte(text), 0o600))
+	}
+	options := run.Options{Store: mem.New(), UntilIdle: strings.Contains(recipe, "--until-idle")}
+	if _, err := run.Run(t.Context(), sqljob.Parse("job.sql", job[1], nil, all.Connectors()...), options); err != nil {
 		t.Fatal(err)
 	}
-	recipes := strings.Split(string(text), "\n## ")[1:]
-	if len(recipes) < 5 {
-		t.Errorf("the cookbook has only %d recipes", len(recipes))
+	var got strings.Builder
+	sess := session.Open(session.Options{Bucket: options.Store, Job: "job"}).Session()
+	if err := sess.Run(t.Context(), "query", "select * from "+job[2], session.CSV(&got)); err != nil {
+		t.Fatal(err)
 	}
-	for i, recipe := range recipes {
-		title, _, _ := strings.Cut(recipe, "\n")
-		t.Run(strings.ReplaceAll(title, ",", ""), func(t *testing.T) {
-			job, files := recipeJob.FindStringSubmatch(recipe), map[string]string{}
-			for _, f := range recipeFile.FindAllStringSubmatch(recipe, -1) {
-				files[f[1]] = f[2]
-				if strings.HasSuffix(f[1], ".gz") {
-					var compressed strings.Builder
-					w := gzip.NewWriter(&compressed)
-					if _, err := w.Write([]byte(f[2])); err != nil || w.Close() != nil {
-						t.Fatal(err)
-					}
-					files[f[1]] = compressed.String()
-				}
-			}
-			if job == nil || files[job[2]] == "" {
-				t.Fatalf("recipe %d has no job or no output", i+1)
-			}
-			if n := strings.Count(job[1], "\n"); n > maxRecipe {
-				t.Errorf("the job has %d lines, want at most %d", n, maxRecipe)
-			}
-			want := slices.Sorted(strings.Lines(files[job[2]]))
-			delete(files, job[2])
-			t.Chdir(t.TempDir())
-			for name, text := range files {
-				must(t, os.MkdirAll(filepath.Dir(name), 0o755))
-				must(t, os.WriteFile(name, []byte(text), 0o600))
-			}
-			options := run.Options{Store: mem.New(), UntilIdle: strings.Contains(recipe, "--until-idle")}
-			if _, err := run.Run(t.Context(), sqljob.Parse("job.sql", job[1], nil, all.Connectors()...), options); err != nil {
-				t.Fatal(err)
-			}
-			var got strings.Builder
-			sess := session.Open(session.Options{Bucket: options.Store, Job: "job"}).Session()
-			if err := sess.Run(t.Context(), "query", "select * from "+job[2], session.CSV(&got)); err != nil {
-				t.Fatal(err)
-			}
-			if d := cmp.Diff(want, slices.Sorted(strings.Lines(got.String()))); d != "" {
-				t.Errorf("output (-want +got):\n%s", d)
-			}
-		})
+	if d := cmp.Diff(want, slices.Sorted(strings.Lines(got.String()))); d != "" {
+		t.Errorf("output (-want +got):\n%s", d)
 	}
 }

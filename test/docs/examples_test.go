@@ -5,10 +5,8 @@ package docs
 
 import (
 	"cmp"
-	"encoding/json"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -17,28 +15,45 @@ import (
 	"github.com/sabot-stream/sabot/internal/testutil/doctest"
 	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
 	"github.com/sabot-stream/sabot/internal/testutil/programtest"
-	"github.com/sabot-stream/sabot/internal/testutil/testcache"
+	"github.com/sabot-stream/sabot/internal/testutil/released"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 // TestDocExamples runs each section that begins with <!-- test -->. A subtest is named after the
-// page and the script, as in TestDocExamples/kafka/totals.
+// page and the script, as in TestDocExamples/kafka/totals. It also runs the sections of the last
+// release that have since been changed or removed.
 func TestDocExamples(t *testing.T) {
 	tier.Integration(t)
-	readme := doctest.Read(t, "README.md")
-	if len(readme.Sections) == 0 {
-		t.Error("README.md has no tested example")
-	}
 	shared := newServers(t)
-	for _, page := range append(doctest.Guides(t), readme, doctest.Read(t, "docs/start/coming-from.md")) {
-		name := strings.TrimSuffix(filepath.Base(page.Path), ".md")
-		for _, section := range page.Sections {
-			t.Run(name+"/"+cmp.Or(section.Script, "steps"), func(t *testing.T) { runSection(t, section, shared) })
+	current := sectionsIn(t, tier.Root())
+	for _, section := range current {
+		name := strings.TrimSuffix(filepath.Base(section.Page), ".md") + "/" + cmp.Or(section.Script, "steps")
+		t.Run(name, func(t *testing.T) { runSection(t, tier.Root(), section, shared) })
+	}
+	release := released.Root(t)
+	for _, section := range sectionsIn(t, release) {
+		if !slices.ContainsFunc(current, section.Equal) {
+			name := fmt.Sprint(section.Page, ":", section.Line)
+			released.Check(t, name, func(t *testing.T) { runSection(t, release, section, shared) })
 		}
 	}
 }
 
-func runSection(t *testing.T, section doctest.Section, shared *servers) {
+// sectionsIn returns the sections of all pages in the repository at root.
+func sectionsIn(t *testing.T, root string) []doctest.Section {
+	t.Helper()
+	sections := doctest.Read(t, root, "README.md").Sections
+	if len(sections) == 0 {
+		t.Error("README.md has no tested example")
+	}
+	for _, page := range append(doctest.Guides(t, root), doctest.Read(t, root, "docs/start/coming-from.md")) {
+		sections = append(sections, page.Sections...)
+	}
+	return sections
+}
+
+// runSection runs a section with today's program, and with the scripts in the repository at root.
+func runSection(t *testing.T, root string, section doctest.Section, shared *servers) {
 	// The helpers for Kinesis and Glue set environment variables, which a parallel test must not
 	// do.
 	if !slices.Contains(section.Needs, "kinesis") {
@@ -57,7 +72,7 @@ func runSection(t *testing.T, section doctest.Section, shared *servers) {
 	if section.Script != "" {
 		scripts := strings.TrimSuffix(strings.TrimPrefix(section.Page, "docs/"), ".md") + ".sh"
 		for _, name := range []string{"common.sh", scripts} {
-			text, err := os.ReadFile(filepath.Join("testdata", name))
+			text, err := os.ReadFile(filepath.Join(root, "test/docs/testdata", name))
 			must(t, err)
 			e.Functions += string(text)
 		}
@@ -68,22 +83,8 @@ func runSection(t *testing.T, section doctest.Section, shared *servers) {
 // TestGoFragments compiles the Go blocks of the guides, each inside its context in testdata/go.
 func TestGoFragments(t *testing.T) {
 	tier.Integration(t)
-	testcache.Sources(t, ".", "./...") // A fragment may import any of them.
-	dir := t.TempDir()
-	overlay := map[string]string{}
-	var packages []string
-	for path, source := range doctest.GoFiles(t, doctest.Guides(t)) {
-		overlay[path] = filepath.Join(dir, fmt.Sprint(len(overlay), ".go"))
-		must(t, os.WriteFile(overlay[path], []byte(source), 0o600))
-		packages = append(packages, filepath.Dir(path))
-	}
-	encoded, err := json.Marshal(map[string]any{"Replace": overlay})
-	must(t, err)
-	must(t, os.WriteFile(filepath.Join(dir, "overlay.json"), encoded, 0o600))
-	build := exec.CommandContext(t.Context(), "go", "build", "-overlay", filepath.Join(dir, "overlay.json"))
-	build.Args = append(build.Args, packages...)
-	if out, err := build.CombinedOutput(); err != nil {
-		t.Errorf("%v\n%s", err, out)
+	if errors := programtest.Overlay(doctest.GoFiles(t, tier.Root())).Compile(t); errors != "" {
+		t.Error(errors)
 	}
 }
 

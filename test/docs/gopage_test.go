@@ -1,104 +1,50 @@
 package docs
 
 import (
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/sabot-stream/sabot"
-	"github.com/sabot-stream/sabot/connectors/all"
-	"github.com/sabot-stream/sabot/connectors/file"
-	"github.com/sabot-stream/sabot/run"
-	"github.com/sabot-stream/sabot/sqljob"
+	"github.com/sabot-stream/sabot/internal/testutil/programtest"
+	"github.com/sabot-stream/sabot/internal/testutil/released"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
-type params struct {
-	Input string `help:"Page views, a CSV file." default:"views.csv"`
-}
-
-type view struct {
-	At   time.Time
-	Page string
-	Ms   int64
-}
-
-func pages(p params) *sabot.Job {
-	job := sabot.NewJob("pages")
-	views := file.Source{URL: p.Input, Like: view{}}
-	job.Source("views", views, sabot.EventTime("at", sabot.MaxDelay(10*time.Second))).
-		KeyBy("page").
-		Window(sabot.Tumbling(time.Minute)).
-		Aggregate("per_minute", sabot.Count().As("views"), sabot.Max("ms").As("max")).
-		Sink("out", file.Sink{URL: "out", Format: file.JSONL})
-	return job
-}
-
-// TestGoPage runs both jobs of docs/write/go.md on its input and checks the
-// documented results. The Go job above must match the page.
+// TestGoPage runs both jobs at the top of docs/write/go.md on their input, and checks the documented
+// results.
 func TestGoPage(t *testing.T) {
-	page, err := os.ReadFile("../../docs/write/go.md")
-	if err != nil {
-		t.Fatal(err)
+	tier.Integration(t)
+	t.Parallel()
+	firstSection := func(page string) []released.Example {
+		section, _, _ := strings.Cut(page, "<!-- end -->")
+		return []released.Example{{Name: "pages", Text: section}}
 	}
-	block := func(language string) string {
-		_, text, found := strings.Cut(string(page), "```"+language+"\n")
-		text, _, ended := strings.Cut(text, "```\n")
-		if !found || !ended {
-			t.Fatalf("the page has no block of %s", language)
+	released.Examples(t, "docs/write/go.md", firstSection, func(t *testing.T, section string) {
+		block := func(language string) string {
+			_, text, found := strings.Cut(section, "```"+language+"\n")
+			text, _, ended := strings.Cut(text, "```\n")
+			if !found || !ended {
+				t.Fatalf("the page has no block of %s", language)
+			}
+			return text
 		}
-		return text
-	}
-	source, err := os.ReadFile("gopage_test.go")
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, program, _ := strings.Cut(block("go"), ")\n\n")
-	program, _, _ = strings.Cut(program, "func main()")
-	if !strings.Contains(string(source), program) {
-		t.Errorf("the job in this file is not the one on the page:\n%s", program)
-	}
-
-	t.Chdir(t.TempDir())
-	if err := os.WriteFile("views.csv", []byte(block("csv")), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	want := slices.Sorted(strings.Lines(block("json")))
-	for name, job := range map[string]*sabot.Job{
-		"SQL": sqljob.Parse("pages.sql", block("sql"), nil, all.Connectors()...),
-		"Go":  pages(params{Input: "views.csv"}),
-	} {
-		result, err := run.Run(t.Context(), job, run.Options{Fresh: true})
-		if err != nil {
-			t.Fatalf("%s: %v", name, err)
+		want := slices.Sorted(strings.Lines(block("json")))
+		for language, command := range map[string][]string{
+			"SQL": {programtest.Path(t, "cmd/sabot"), "run", "pages.sql"},
+			"Go":  {programtest.FromSource(t, tier.Root(), block("go"))},
+		} {
+			f := programtest.Folder{T: t, Dir: t.TempDir(), Program: command[0]}
+			f.Write("pages.sql", block("sql"))
+			f.Write("views.csv", block("csv"))
+			f.Run(command[1:]...)
+			if diff := cmp.Diff(want, slices.Sorted(strings.Lines(f.Read("out/*.jsonl")))); diff != "" {
+				t.Errorf("%s (-page +published):\n%s", language, diff)
+			}
+			if letters := f.Read(".sabot/pages/dead/*/*.jsonl"); strings.Count(letters, "\n") != 1 {
+				t.Errorf("%s: want one dead letter, got:\n%s", language, letters)
+			}
 		}
-		if result.Dead != 1 {
-			t.Errorf("%s: %d dead letters, want 1", name, result.Dead)
-		}
-		if diff := cmp.Diff(want, published(t)); diff != "" {
-			t.Errorf("%s (-page +published):\n%s", name, diff)
-		}
-	}
-}
-
-// published returns the lines of all files under out, sorted.
-func published(t *testing.T) (lines []string) {
-	t.Helper()
-	files, err := filepath.Glob("out/*.jsonl")
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, name := range files {
-		text, err := os.ReadFile(name)
-		if err != nil {
-			t.Fatal(err)
-		}
-		lines = slices.AppendSeq(lines, strings.Lines(string(text)))
-	}
-	slices.Sort(lines)
-	return lines
+	})
 }

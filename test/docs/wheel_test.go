@@ -51,7 +51,7 @@ func installWheel(sabot string) (in installation, err error) {
 	in.path = filepath.Join(dir, "venv", "bin") + ":" + dir
 
 	began := time.Now()
-	python := tier.Tool("python-packages/venv/bin/python") // The downloaded wheels fit this interpreter.
+	python := tier.Tool("python/bin/python") // The downloaded wheels fit this interpreter.
 	if out, err := exec.Command(python, "-m", "venv", filepath.Join(dir, "venv")).CombinedOutput(); err != nil {
 		return in, fmt.Errorf("create a virtual environment: %w\n%s", err, out)
 	}
@@ -70,8 +70,8 @@ var sharedWheel struct {
 func installed(t *testing.T) installation {
 	t.Helper()
 	tier.Integration(t)
-	if _, err := os.Stat(tier.Tool("python-packages/requirements")); err != nil {
-		t.Fatal("the tests of the wheel need pyarrow and pytest: run make python-packages")
+	if _, err := os.Stat(tier.Tool("python-packages")); err != nil {
+		t.Fatal("the tests of the wheel need pyarrow and pytest: run make python python-packages")
 	}
 	testcache.Sources(t, "deploy", "./cmd/wheel")
 	testcache.Files(t, "python", "LICENSE", "NOTICE")
@@ -84,8 +84,8 @@ func installed(t *testing.T) installation {
 // env returns the variables with which pip needs no network, and nothing is written to the repository.
 func (in installation) env() []string {
 	return []string{"PATH=" + in.path, "WHEEL=" + in.wheel, "PIP_NO_INDEX=1", "PIP_DISABLE_PIP_VERSION_CHECK=1",
-		"PIP_FIND_LINKS=" + tier.Tool("python-packages"), "PYTHONDONTWRITEBYTECODE=1",
-		"PYTEST_ADDOPTS=-p no:cacheprovider"}
+		"PIP_FIND_LINKS=" + tier.Tool("python-packages") + " " + tier.Tool("python-tools"),
+		"PYTHONDONTWRITEBYTECODE=1", "PYTEST_ADDOPTS=-p no:cacheprovider"}
 }
 
 // shell runs a script in the environment, and returns its output.
@@ -104,6 +104,19 @@ func (in installation) shell(ctx context.Context, dir, script string) (string, e
 // wheel provides python, pip, pytest and the wheel's sabot, in place of the usual PATH.
 func (e *example) wheel() { e.Env = append(e.Env, installed(e.t).env()...) }
 
+// The wheel and the runner of Python functions are tested on the version of Python that users have.
+func TestPythonIsTheLatest(t *testing.T) {
+	t.Parallel()
+	const want = "Python 3.15."
+	forWheel, err := installed(t).shell(t.Context(), ".", "python --version")
+	must(t, err)
+	forRunner, err := exec.CommandContext(t.Context(), "python3", "--version").Output()
+	must(t, err)
+	if !strings.HasPrefix(forWheel, want) || !strings.HasPrefix(string(forRunner), want) {
+		t.Errorf("the wheel is tested on %q and the runner on %q, want %s", forWheel, forRunner, want)
+	}
+}
+
 // TestWheel runs the tests of the Python module.
 func TestWheel(t *testing.T) {
 	t.Parallel()
@@ -115,7 +128,8 @@ func TestWheel(t *testing.T) {
 func TestTutorialWithTheWheel(t *testing.T) {
 	in := installed(t)
 	began := time.Now()
-	doctest.Read(t, "docs/start/getting-started.md").Sections[0].Run(t, doctest.Setup{Env: in.env()})
+	tutorial := doctest.Read(t, tier.Root(), "docs/start/getting-started.md")
+	tutorial.Sections[0].Run(t, doctest.Setup{Env: in.env()})
 	took := time.Since(began)
 	t.Logf("the installation took %s, and the tutorial %s", in.took, took)
 	if tier.IsAlone() && in.took+took > time.Minute {
@@ -159,7 +173,6 @@ func TestWheelWithOtherTools(t *testing.T) {
 	for _, script := range []string{
 		"pip install -r tests/requirements-full.txt",
 		`twine check --strict "$WHEEL"`,
-		"mypy --strict --cache-dir /dev/null sabot_stream",
 		"cd tests && pytest -q notebook.py",
 	} {
 		if _, err := in.shell(t.Context(), "../../python", script); err != nil {

@@ -114,7 +114,7 @@ func TestLocalStack(t *testing.T) {
 func TestTutorialInLocalStack(t *testing.T) {
 	tier.Full(t)
 	setup := doctest.Setup{Path: []string{filepath.Dir(built(t, "sabot"))}}
-	shop := doctest.Read(t, "docs/start/getting-started.md").Sections[0].Run(t, setup) + "/shop"
+	shop := doctest.Read(t, tier.Root(), "docs/start/getting-started.md").Sections[0].Run(t, setup) + "/shop"
 	input, output, _ := startLocalStack(t, shop+"/sales.sql")
 	for _, name := range []string{"monday.jsonl", "tuesday.jsonl"} {
 		orders, err := os.ReadFile(shop + "/in/" + name)

@@ -19,21 +19,22 @@ const Contexts = "test/docs/testdata/go"
 // that contains the string.
 var placeholder = regexp.MustCompile(`(?m)^\s*// (docs/\S+\.md): (.+)$`)
 
-// GoFiles returns the files below Contexts by their paths, with the Go fragments of the pages in
-// place of the placeholders. The test fails for a fragment without a placeholder, and for a
-// placeholder without a fragment.
-func GoFiles(t testing.TB, pages []Page) map[string]string {
+// GoFiles returns the files below Contexts in the repository at root, by their relative paths, with
+// the Go fragments of its guides in place of the placeholders. The test fails for a fragment without
+// a placeholder, and for a placeholder without a fragment.
+func GoFiles(t testing.TB, root string) map[string]string {
 	t.Helper()
 	remaining := map[string][]Step{}
-	for _, p := range pages {
+	for _, p := range Guides(t, root) {
 		remaining[p.Path] = slices.Clone(p.Go)
 	}
-	contexts, err := os.ReadDir(filepath.Join(tier.Root(), Contexts))
+	contexts, err := os.ReadDir(filepath.Join(root, Contexts))
 	must(t, err)
 	files := map[string]string{}
 	for _, c := range contexts {
-		path := filepath.Join(tier.Root(), Contexts, c.Name(), "context.go")
-		files[path] = placeholder.ReplaceAllStringFunc(readFile(t, path), func(line string) string {
+		path := filepath.Join(Contexts, c.Name(), "context.go")
+		context := readFile(t, filepath.Join(root, path))
+		files[path] = placeholder.ReplaceAllStringFunc(context, func(line string) string {
 			m := placeholder.FindStringSubmatch(line)
 			page, text := m[1], m[2]
 			i := slices.IndexFunc(remaining[page], func(s Step) bool { return strings.Contains(s.Text, text) })

@@ -20,8 +20,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-
-	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 // Step is a fenced block, or an indented line.
@@ -41,6 +39,13 @@ type Section struct {
 	Steps  []Step
 }
 
+// Equal reports whether two sections do the same, wherever they are.
+func (s Section) Equal(other Section) bool {
+	sameStep := func(a, b Step) bool { return a.Language == b.Language && a.Name == b.Name && a.Text == b.Text }
+	return s.Script == other.Script && slices.Equal(s.Needs, other.Needs) &&
+		slices.EqualFunc(s.Steps, other.Steps, sameStep)
+}
+
 // Page holds the examples of a Markdown file.
 type Page struct {
 	Path     string // relative to the repository
@@ -52,15 +57,15 @@ type Page struct {
 	Unmarked []Step
 }
 
-// Guides returns the pages of all sections of the documentation. It omits the generated pages, and
-// coming-from.md, whose unmarked blocks are tested in examples/comingfrom.
-func Guides(t testing.TB) (pages []Page) {
+// Guides returns the pages of all sections of the documentation, in the repository at root. It omits
+// the generated pages, and coming-from.md, whose unmarked blocks are tested in examples/comingfrom.
+func Guides(t testing.TB, root string) (pages []Page) {
 	t.Helper()
-	paths, err := fs.Glob(os.DirFS(tier.Root()), "docs/*/*.md")
+	paths, err := fs.Glob(os.DirFS(root), "docs/*/*.md")
 	must(t, err)
 	for _, path := range append(paths, "docs/README.md", "docs/PERFORMANCE.md") {
 		if !IsGenerated(path) && path != "docs/start/coming-from.md" {
-			pages = append(pages, Read(t, path))
+			pages = append(pages, Read(t, root, path))
 		}
 	}
 	return pages
@@ -75,10 +80,10 @@ func IsGenerated(path string) bool {
 	return false
 }
 
-// Read returns the page at a path relative to the repository.
-func Read(t testing.TB, path string) Page {
+// Read returns the page at a path relative to the repository at root.
+func Read(t testing.TB, root, path string) Page {
 	t.Helper()
-	page, err := parse(path, readFile(t, filepath.Join(tier.Root(), path)))
+	page, err := parse(path, readFile(t, filepath.Join(root, path)))
 	must(t, err)
 	return page
 }

@@ -7,18 +7,18 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 // Every fenced block with a language is run or compiled by a test, or says why it is not.
 func TestEveryExampleIsTested(t *testing.T) {
-	pages := Guides(t)
-	for _, page := range pages {
+	for _, page := range Guides(t, tier.Root()) {
 		for _, block := range page.Unmarked {
 			t.Errorf("%s:%d: no test runs this block of %s; see the markers in docs/internals/tests.md",
 				page.Path, block.Line, block.Language)
 		}
 	}
-	if len(GoFiles(t, pages)) == 0 {
+	if len(GoFiles(t, tier.Root())) == 0 {
 		t.Error("found no Go fragments")
 	}
 }
