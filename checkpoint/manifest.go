@@ -16,7 +16,7 @@ import (
 
 // Format is the format of the manifests that this package writes. It stands for everything that a
 // manifest contains or refers to, such as plans, positions and state. Raise it for any change that
-// the previous release would misread.
+// the previous version would misread. TestFormatFollowsTheSchema notices a change of a stored field.
 const Format = 19
 
 // oldestFormat is the lowest format that this package reads. Builds before 0.1 wrote the lower ones.

@@ -161,3 +161,13 @@ func TestObsoleteBackupOfANewRun(t *testing.T) {
 	}
 	wantOutput(t, "Resuming", start...)
 }
+
+// enterCopyOf changes to a copy of a folder.
+func enterCopyOf(t *testing.T, folder string) {
+	t.Helper()
+	dir := t.TempDir()
+	if err := os.CopyFS(dir, os.DirFS(folder)); err != nil {
+		t.Fatal(err)
+	}
+	t.Chdir(dir)
+}

@@ -169,7 +169,7 @@ func (j *job) signalCommitted(sig syscall.Signal) {
 		_ = cmd.Wait() // returns the signal as an error
 	}()
 	tier.Wait(j.t, "committed rows", func() bool { s, _ := j.inspect(); return s.RowsRead >= 2000 })
-	j.reaches(3, j.inspect)
+	j.reaches(3)
 }
 
 // On a signal, a job takes a final checkpoint, prints how to resume, and exits with the signal's
@@ -265,4 +265,16 @@ func TestDamagedState(t *testing.T) {
 			mustContain(t, stderr, "routes/packs/")
 		})
 	}
+}
+
+// reaches waits until a running job has committed the checkpoint with a number.
+func (j *job) reaches(epoch uint64) {
+	j.t.Helper()
+	tier.Wait(j.t, fmt.Sprint("checkpoint ", epoch, " of ", j.example), func() bool {
+		s, ok := j.inspect()
+		if ok && s.Ended {
+			j.t.Fatalf("%s had read all its input before it was killed", j.example)
+		}
+		return ok && s.Epoch >= epoch
+	})
 }

@@ -1,0 +1,8 @@
+-- An edit of first.sql. It renames a view, and adds one that needs another column of a table.
+CREATE TABLE orders (id bigint PRIMARY KEY, store int, cents bigint, rate numeric, note text)
+  WITH (connector = 'file', url = 'in/orders/*.jsonl', debezium = true, watch = '1s');
+CREATE TABLE visits (store int, who text, at timestamptz) WITH (connector = 'file', url = 'in/visits/*.jsonl', watch = '1s');
+
+CREATE MATERIALIZED VIEW totals AS SELECT store, sum(cents) AS cents FROM orders GROUP BY store;
+CREATE MATERIALIZED VIEW pairs AS SELECT a.who FROM visits a JOIN visits b USING (who);
+CREATE MATERIALIZED VIEW guests AS SELECT who, max(at) FROM visits GROUP BY who;
