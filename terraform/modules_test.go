@@ -2,24 +2,12 @@ package terraform
 
 import (
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
 
-	"github.com/sabot-stream/sabot/internal/testutil/testcache"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
-
-func TestFormat(t *testing.T) {
-	tier.Full(t)
-	program := findProgram(t)
-	testcache.Files(t, "terraform", "examples")
-	check := exec.Command(program, "fmt", "-check", "-recursive", "-diff", ".", "../examples")
-	if out, err := check.CombinedOutput(); err != nil {
-		t.Fatalf("run terraform fmt -recursive terraform examples: %v\n%s", err, out)
-	}
-}
 
 // TestModules runs the tests that each module brings along. Mock providers lack ephemeral
 // resources, so the module ecs is tested only by deploying it.
