@@ -213,7 +213,8 @@ func checkLetters(r recorded) {
 				records = append(records, strings.TrimSpace(letter.Raw))
 			}
 		}
-		if slices.Sort(records); !slices.Equal(records, rejected) || failingRows != failing(step) {
+		slices.Sort(records)
+		if !slices.Equal(records, rejected) || failingRows != failing(step) {
 			r.T.Errorf("after step %d, the dead letters are %q and %d failing rows, want %q and %d",
 				step, records, failingRows, rejected, failing(step))
 		}

@@ -38,7 +38,8 @@ func TestOnlyAnUpgradeStepBreaksAName(t *testing.T) {
 func TestExamplesRunsWhatHasChanged(t *testing.T) {
 	calls := 0
 	split := func(string) []Example {
-		if calls++; calls == 1 {
+		calls++
+		if calls == 1 {
 			return []Example{{"kept", "a"}, {"edited", "new b"}, {"added", "d"}}
 		}
 		return []Example{{"kept", "a"}, {"edited", "old b"}, {"removed", "c"}}
