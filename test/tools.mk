@@ -8,7 +8,7 @@
 
 TOOL = @GO="$(GO)" .ci/tool
 
-# The wheel and the runner are tested on the latest Python. pyiceberg and connectorx have no wheels for it yet, so their
+# The wheel and the runner are tested on the latest Python. pyiceberg, connectorx and dbt do not support it yet, so their
 # environments use the version in .python-version.
 PYTHON = python3.15
 OLDER_PYTHON = python$(shell cat .python-version)
@@ -122,7 +122,7 @@ CLIENTS = internal/sql/server/testdata/tools
 # Python than 3.12.
 sql-clients: python3.12 ## install clients for the tests of the SQL server; needs Python, npm and micromamba
 	$(TOOL) clients 'from_pip $(OLDER_PYTHON) -r $(CLIENTS)/clients.txt'
-	$(TOOL) dbt 'from_pip $(PYTHON) -r $(CLIENTS)/dbt.txt'
+	$(TOOL) dbt 'from_pip $(OLDER_PYTHON) -r $(CLIENTS)/dbt.txt'
 	$(TOOL) superset 'from_pip .tools/conda/python3.12/bin/python -r $(CLIENTS)/superset.txt'
 	$(TOOL) node-postgres 'from_npm pg@8.23.1'
 
