@@ -10,10 +10,9 @@ export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath -tags=disable_grpc_module
 	-gcflags=all=-dwarf=false '-gcflags=$(ARROW_KERNELS)=-dwarf=false -N -l' '-toolexec=env GOGC=400' \
 	'-gcflags=github.com/sabot-stream/sabot/test/...=-dwarf=false -l'
 
-.PHONY: help goflags install wheel run flights ui routes live lakehouse test test-work test-race flakes
-.PHONY: test-integration test-full test-all race fuzz lint vulncheck fmt build reference docs image release lambda
-.PHONY: lambda-local cluster cluster-kill cluster-burst cluster-scale cluster-status cluster-down page-libraries proto
-.PHONY: clean test-overlapped test-postgres18 flakes-changed
+.PHONY: help goflags install wheel run flights ui routes live lakehouse vulncheck fmt build reference docs image
+.PHONY: release lambda lambda-local cluster cluster-kill cluster-burst cluster-scale cluster-status cluster-down
+.PHONY: page-libraries proto clean
 
 help: ## list the targets
 	@grep -hE '^[a-z0-9-]+:.*##' $(MAKEFILE_LIST) | sed 's/:.*## /\t/' | expand -t 18
@@ -58,90 +57,6 @@ lakehouse: ## keep an Iceberg table up to date with a join of two Postgres table
 	@$(ANNOUNCE) ./cmd/sabot
 	@$(GO) build -o bin/ ./cmd/sabot
 	@examples/lakehouse/demo
-
-# make lint runs vet. The slowest packages are listed first, so that they start first. Many tests mostly wait, so
-# we run more of them at once than there are cores.
-TEST = $(GO) test -vet=off
-OVERLAP = -p $(JOBS) -parallel $(JOBS)
-CORES = $(shell getconf _NPROCESSORS_ONLN)
-JOBS = $(shell expr $(CORES) + 2)
-SLOWEST = ./test/sql/jobs ./test/engine/clusters
-SLOWEST_INTEGRATION = ./test/sql/jobs ./test/systems ./cmd/sabot ./connectors/mysql ./connectors/postgres
-SLOWEST_FULL = ./test/programs ./test/systems ./test/systems/mirrors ./cmd/sabot ./connectors/postgres ./terraform \
-	./internal/startup
-SLOWEST_RACE = ./objstate ./objstate/segment
-SELECT = $(GO) run ./internal/testutil/selecttests
-
-test: ## run the unit tier, which needs only Go
-	@$(ANNOUNCE) ./examples/delays
-	@packages=$$($(SELECT) unit) && SABOT_TIER=unit $(TEST) $(OVERLAP) $(SLOWEST) $$packages
-	@echo "That was the engine, SQL, the SQL server and client views, over files. CONTRIBUTING.md describes the other tiers."
-
-test-work: ## compare the work of fixed jobs with its recorded counts; ARGS=-update records them
-	SABOT_TIER=full $(TEST) ./test/engine/work $(ARGS)
-
-RACE_PACKAGES = ^\./(objstate|objstore|internal/(storage|coord|control|worker|node))(/|$$)
-
-test-race: ## run the unit tests of the most concurrent packages with the race detector; needs a C compiler
-	@packages=$$($(SELECT) unit | tr ' ' '\n' | grep -E '$(RACE_PACKAGES)') && \
-		SABOT_TIER=unit CGO_ENABLED=1 $(TEST) -race $(OVERLAP) -timeout 30m $(SLOWEST_RACE) $$packages
-
-LOAD = $(CORES)
-
-flakes: ## repeat unit tests, shuffled and under load: make flakes ONLY=./objstore/... LOAD=8
-	@packages=$$($(SELECT) unit) && SABOT_TIER=unit GO="$(GO)" .ci/flakes $(LOAD) 20 $(OVERLAP) $(or $(ONLY),$(SLOWEST) $$packages)
-
-SINCE = $(shell git rev-list -1 --first-parent --before='2 days ago' HEAD)
-
-flakes-changed: integration-tools ## repeat recently changed tests five times as often, with their servers: make flakes-changed SINCE=main
-	@tests=$$($(SELECT) changed $(SINCE)) && if [ -z "$$tests" ]; then echo "No test has changed since $(SINCE)."; \
-		else SABOT_TIER=integration GO="$(GO)" .ci/flakes $(LOAD) 100 $(OVERLAP) $$tests; fi
-
-# Each tier needs its own flags. With equal flags, Go's cache would keep the results of only the tier that ran last.
-test-integration: integration-tools ## run the unit and integration tiers; installs the servers that they need
-	SABOT_TIER=integration $(TEST) $(OVERLAP) -timeout 70m $(SLOWEST_INTEGRATION) ./...
-	cd deploy && $(TEST) ./monitoring ./wheel
-
-test-full: lint docs test-all race fuzz ## run all tiers, the race detector and the fuzzers; needs root for containers
-
-# Tests that need an idle machine run last.
-test-all: export SABOT_TIER = full
-test-all: full-tools
-	$(MAKE) -j2 test-overlapped test-postgres18
-	@alone=$$($(SELECT) alone) && $(TEST) -p 1 -parallel 1 -timeout 1h $$alone
-	cd deploy && PATH="$$PATH:$(CURDIR)/.tools/conda/helm/bin" $(TEST) -timeout 20m ./...
-	cd test/web/page && $(TEST) ./...
-	cd bench/peers/pebble && $(GO) vet .
-	$(MAKE) page-libraries && git diff --exit-code --stat internal/web/assets/vendor
-	promtool test rules deploy/monitoring/alerts_test.yaml
-
-# One of the JOBS is left to test-postgres18.
-test-overlapped:
-	@alone=$$($(SELECT) alone) && \
-		$(TEST) -p $$(($(JOBS) - 1)) -parallel $(JOBS) -timeout 3h -skip "$${alone#*-run=}" $(SLOWEST_FULL) ./...
-
-test-postgres18:
-	SABOT_POSTGRES=$(POSTGRES18) $(TEST) -timeout 2h ./connectors/postgres
-
-race: ## run the tests that need no server with the race detector; needs a C compiler
-	SABOT_TIER=unit CGO_ENABLED=1 $(TEST) -race -short -timeout 1h ./...
-
-FUZZTIME = 10s
-
-fuzz: ## run each fuzz target: make fuzz FUZZTIME=1m
-	.ci/fuzz $(FUZZTIME)
-
-STATICCHECK = $(GO) run honnef.co/go/tools/cmd/staticcheck@v0.8.2
-
-lint: ## run gofmt, the rules for conditions, go vet and staticcheck
-	@test -z "$$(gofmt -l *.go */)" || { echo "run make fmt to format these files:"; gofmt -l *.go */; exit 1; }
-	$(GO) run ./internal/testutil/stylecheck .
-	$(GO) vet ./...
-	cd deploy && $(GO) vet ./...
-	cd test/web/page && $(GO) vet ./...
-	$(STATICCHECK) ./...
-	cd deploy && $(STATICCHECK) ./...
-	cd test/web/page && $(STATICCHECK) ./...
 
 vulncheck: ## report known vulnerabilities in the code that Sabot calls; needs access to vuln.go.dev
 	$(GO) run golang.org/x/vuln/cmd/govulncheck@v1.11.0 ./...
@@ -221,4 +136,4 @@ proto: ## generate Go code from the .proto files; needs protoc, protoc-gen-go an
 clean: ## remove the binaries, and the state and output of make run and make cluster
 	rm -rf .sabot .cluster out bin
 
-include bench/bench.mk test/tools.mk
+include test/tests.mk bench/bench.mk test/tools.mk

@@ -18,7 +18,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        target: [lint, test, test-work, test-race, vulncheck]
+        target: [test, test-work, test-race, vulncheck]
     steps:
       - uses: actions/checkout@v5
       - uses: actions/setup-go@v6
@@ -30,11 +30,25 @@ jobs:
         with:
           python-version-file: .python-version
       - run: make ${{ matrix.target }}
+  lint:
+    runs-on: ubuntu-latest
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v5
+      - uses: actions/setup-go@v6
+        with:
+          go-version: 1.27.x
+          check-latest: true
+          cache-dependency-path: "**/go.sum"
+      - uses: ./.github/actions/languages
+      - run: make lint
   test-integration:
     runs-on: ubuntu-latest
     timeout-minutes: 60
     steps:
       - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0 # to build the last release
       - uses: actions/setup-go@v6
         with:
           go-version: 1.27.x

@@ -1,5 +1,5 @@
-# Runs the full test tier, long random tests and govulncheck, and looks for flaky tests: every night, on request,
-# and before a release.
+# Runs the full test tier, the fuzzers, long random tests and govulncheck, and looks for flaky tests: every night, on
+# request, and before a release.
 name: nightly
 on:
   schedule:
@@ -11,7 +11,11 @@ permissions:
 jobs:
   full:
     runs-on: ubuntu-latest
-    timeout-minutes: 360
+    timeout-minutes: 180
+    strategy:
+      fail-fast: false
+      matrix:
+        part: [checks, engine, databases, systems, deploy, race, alone]
     steps:
       - uses: actions/checkout@v5
         with:
@@ -23,7 +27,17 @@ jobs:
       - uses: ./.github/actions/languages
       # Root is needed to install packages and to run a container.
       - run: sudo git config --global --add safe.directory "$PWD"
-      - run: sudo env "PATH=$PATH" make -k test-full
+      - run: sudo env "PATH=$PATH" make test-full PARTS=${{ matrix.part }}
+  fuzz:
+    runs-on: ubuntu-latest
+    timeout-minutes: 120
+    steps:
+      - uses: actions/checkout@v5
+      - uses: actions/setup-go@v6
+        with:
+          go-version: 1.27.x
+          check-latest: true
+      - run: make fuzz
   # The random tests that are too slow to run at these sizes in the full tier.
   long:
     runs-on: ubuntu-latest
@@ -38,6 +52,8 @@ jobs:
           - ./test/systems/mirrors -run AmongNeighbors -neighbor-rounds 67
     steps:
       - uses: actions/checkout@v5
+        with:
+          fetch-depth: 0 # to build the last release
       - uses: actions/setup-go@v6
         with:
           go-version: 1.27.x
@@ -65,7 +81,7 @@ jobs:
     steps:
       - uses: actions/checkout@v5
         with:
-          fetch-depth: 0 # to find the tests that have changed
+          fetch-depth: 0 # to find the tests that have changed, and to build the last release
       - uses: actions/setup-go@v6
         with:
           go-version: 1.27.x

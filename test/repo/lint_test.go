@@ -8,7 +8,6 @@ import (
 	"testing"
 
 	"github.com/sabot-stream/sabot/internal/testutil/programtest"
-	"github.com/sabot-stream/sabot/internal/testutil/testcache"
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
@@ -57,16 +56,10 @@ func TestLintOfOtherLanguages(t *testing.T) {
 		{"Main.java", "class Main {}\n", "no linter checks this language"},
 	}
 
-	testcache.Files(t, ".ci")
-	clone := programtest.Folder{T: t, Dir: t.TempDir(), Program: "git"}
-	clone.Run("init", "-q")
-	if err := os.CopyFS(filepath.Join(clone.Dir, ".ci"), os.DirFS(filepath.Join(tier.Root(), ".ci"))); err != nil {
-		t.Fatal(err)
-	}
+	clone := withScripts(t)
 	if err := os.Symlink(tier.Tool(""), filepath.Join(clone.Dir, ".tools")); err != nil {
 		t.Fatal(err)
 	}
-	clone.Write(".gitignore", ".ci\n.tools\n")
 	clone.Write(".ci/exempt", "new/earlier.sh\n")
 	clone.Write("python/sabot_stream/__init__.py", "")
 	for _, f := range files {

@@ -5,7 +5,10 @@ runs:
   steps:
     - uses: actions/setup-python@v6
       with:
-        python-version-file: .python-version
+        # The tests run on 3.15. Some of their tools need the version in .python-version.
+        python-version: |
+          3.15
+          3.14
     - uses: actions/setup-java@v5
       with:
         distribution: temurin

@@ -3,6 +3,8 @@
 //	selecttests unit
 //	selecttests alone
 //	selecttests changed REVISION
+//	selecttests touched REVISION
+//	selecttests remaining UNIT.json
 //
 // For the unit tier, it prints the packages, apart from those in integrationOnly. Linking a test
 // binary takes longer than most of them run, so it also omits a package if each of its tests calls
@@ -15,9 +17,13 @@
 // With changed, it prints the same arguments for the tests whose code has changed since a Git revision,
 // or nothing if there are none.
 //
-// The other tiers include all lower ones, so they run ./... and need no selection. A list of
-// tests in -run would be part of the key of the test cache: each new test would discard the results of
-// all packages.
+// With touched, it prints the packages whose own files have changed since a Git revision.
+//
+// With remaining, it prints the packages that still need the integration tier, after a run of the unit
+// tier has written its events to a file.
+//
+// The tiers select whole packages. A list of tests in -run would be part of the key of the test cache,
+// so each new test would discard the results of all packages.
 package main
 
 import (
@@ -66,8 +72,24 @@ func main() {
 			log.Fatal(err)
 		}
 		fmt.Println(changedArguments(old, files))
+	case len(args) == 2 && args[0] == "touched":
+		changed, err := changedFiles(args[1])
+		if err != nil {
+			log.Fatal(err)
+		}
+		fmt.Println(touchedArguments(files, changed))
+	case len(args) == 2 && args[0] == "remaining":
+		events, err := os.Open(args[1])
+		if err != nil {
+			log.Fatal(err)
+		}
+		remaining, err := remainingArguments(files, events)
+		if err != nil {
+			log.Fatal(err)
+		}
+		fmt.Println(remaining)
 	default:
-		log.Fatal("usage: selecttests unit | alone | changed REVISION")
+		log.Fatal("usage: selecttests unit | alone | changed REVISION | touched REVISION | remaining UNIT.json")
 	}
 }
 
@@ -95,11 +117,11 @@ func unitArguments(files []file) string {
 		}
 		for _, test := range f.tests() {
 			if !slices.ContainsFunc(test.Body.List, leavesUnitTier) {
-				packages["./"+path.Dir(f.name)] = true
+				packages[path.Dir(f.name)] = true
 			}
 		}
 	}
-	return strings.Join(slices.Sorted(maps.Keys(packages)), " ")
+	return arguments(packages)
 }
 
 // leavesUnitTier reports whether a statement is a call that assigns a test to a higher tier.

@@ -1,10 +1,13 @@
 package main
 
 import (
+	"encoding/json"
+	"strings"
 	"testing"
 	"testing/fstest"
 
 	_ "github.com/sabot-stream/sabot/internal/testutil/hermetic"
+	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
 func TestSelectionFollowsHelpers(t *testing.T) {
@@ -59,5 +62,60 @@ func TestChangedTests(t *testing.T) {
 		if got := changedArguments(old, version(c.file, c.text)); got != c.want {
 			t.Errorf("%s: got %q, want %q", c.change, got, c.want)
 		}
+	}
+}
+
+// withTests returns the files of a module in which these folders have a test.
+func withTests(t *testing.T, folders ...string) []file {
+	t.Helper()
+	tree := fstest.MapFS{}
+	for _, dir := range folders {
+		tree[strings.TrimPrefix(dir+"/a_test.go", "./")] = &fstest.MapFile{Data: []byte("package a; func TestA() {}")}
+	}
+	files, err := parse(tree)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return files
+}
+
+func TestTouchedPackages(t *testing.T) {
+	files := withTests(t, ".", "a", "a/b", "test/docs", "test/repo")
+	for changed, want := range map[string]string{
+		"":                         "",
+		"a/a.go a/b/b.go":          "./a ./a/b",
+		"a/b/testdata/deep/x.sql":  "./a/b",
+		"a/untested/x.go":          "./a",
+		"job.go":                   "./.",
+		"Makefile removed/x.go":    "",
+		"docs/write/go.md":         "./test/docs",
+		"docs/internals/tests.md":  "./test/repo",
+		"python/sabot_stream/x.py": "./test/docs",
+	} {
+		if got := touchedArguments(files, strings.Fields(changed)); got != want {
+			t.Errorf("%q: got %q, want %q", changed, got, want)
+		}
+	}
+}
+
+func TestRemainingPackages(t *testing.T) {
+	var events strings.Builder
+	for _, e := range []struct{ Action, Package, Test, Output string }{
+		{"pass", strings.TrimSuffix(module, "/"), "", ""},
+		{"output", module + "done", "TestA", "full tier: run make test-full"},
+		{"pass", module + "done", "", ""},
+		{"output", module + "mixed", "TestA/server", "    a_test.go:1: " + tier.NeedsIntegration},
+		{"pass", module + "mixed", "", ""},
+		{"pass", module + "failed", "TestA", ""},
+		{"fail", module + "failed", "", ""},
+	} {
+		if err := json.NewEncoder(&events).Encode(e); err != nil {
+			t.Fatal(err)
+		}
+	}
+	files := withTests(t, ".", "done", "mixed", "failed", "absent")
+	got, err := remainingArguments(files, strings.NewReader(events.String()))
+	if want := "./absent ./failed ./mixed"; got != want || err != nil {
+		t.Errorf("got %q and %v, want %q", got, err, want)
 	}
 }

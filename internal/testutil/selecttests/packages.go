@@ -28,6 +28,9 @@ var integrationOnly = []string{
 
 	// The rules for the repository, which run beside lint, and the tests of its own tools.
 	"test/repo", "internal/testutil/...",
+
+	// These need the last release.
+	"test/upgrade/...",
 }
 
 // isIntegrationOnly reports whether integrationOnly has a folder, given relative to the module root.

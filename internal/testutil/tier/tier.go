@@ -3,7 +3,8 @@
 //
 // A test belongs to the unit tier unless it calls [Integration], [Full] or [Alone], or package
 // selecttests assigns its whole package to the integration tier. If it calls [Pick] or [IsUnit], it
-// has a short version in the unit tier, and a longer one in the other tiers. The environment
+// has a short version in the unit tier, and a longer one in the other tiers. .ci/run runs the longer
+// one only if the package also has a test that needs the integration tier. The environment
 // variable SABOT_TIER names the highest tier that may run: unit (the default), integration, or
 // full, for which all is a synonym.
 //
@@ -46,13 +47,17 @@ func selected() level {
 	}
 }
 
+// NeedsIntegration is the reason with which [Integration] skips a test. .ci/run looks for it in the
+// output of the unit tier, to find the packages that it must run again.
+const NeedsIntegration = "integration tier: run make test-integration, or set SABOT_TIER=integration"
+
 // Integration marks a test or subtest that needs MinIO, Kafka, Postgres or DuckDB, that builds programs
 // and kills them, or that takes more than about a second of CPU time. The helpers that start these
 // servers call it themselves.
 func Integration(t testing.TB) {
 	t.Helper()
 	if selected() < integration {
-		t.Skip("integration tier: run make test-integration, or set SABOT_TIER=integration")
+		t.Skip(NeedsIntegration)
 	}
 }
 
