@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/sabot-stream/sabot/checkpoint"
@@ -45,6 +46,31 @@ func TestEveryKindOfStateIsRecorded(t *testing.T) {
 	for kind := range unrecorded {
 		if recorded[kind] || !slices.Contains(declared, kind) {
 			t.Errorf("remove the %s from unrecorded", kind)
+		}
+	}
+}
+
+// Each function has a state of its own, whose layout no schema describes.
+func TestEveryAggregateIsRecorded(t *testing.T) {
+	index, err := os.ReadFile("../../docs/reference/functions.md")
+	must(t, err)
+	var scripts string
+	for _, r := range recordings {
+		if r.format() >= firstReleasedFormat {
+			scripts += strings.ToLower(r.newShop(t, "").Read("*.sql"))
+		}
+	}
+	for _, heading := range []string{"Aggregate functions", "Window functions"} {
+		_, section, _ := strings.Cut(string(index), "\n## "+heading+"\n")
+		section, _, _ = strings.Cut(section, "\n## ")
+		functions := regexp.MustCompile("`(\\w+)`").FindAllStringSubmatch(section, -1)
+		if len(functions) == 0 {
+			t.Errorf("the index of functions has no section %q", heading)
+		}
+		for _, f := range functions {
+			if !regexp.MustCompile(`\b` + f[1] + `\(`).MatchString(scripts) {
+				t.Errorf("no recorded job calls %s: testdata/recorded/README.md says how to add one", f[1])
+			}
 		}
 	}
 }

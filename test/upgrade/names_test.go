@@ -34,12 +34,13 @@ var references = []struct {
 	{"monitoring.md", regexp.MustCompile("`(sabot_\\w+)"), false},
 }
 
-// Every command, flag, variable, option, SQL function and metric of the last release still exists.
+// Every command, flag, variable, option, SQL function and metric of the last release still exists. Flags and
+// options have kept their defaults and their choices.
 func TestReleasedNamesExist(t *testing.T) {
 	release, current := namesInReferences(t, released.Root(t)), namesInReferences(t, tier.Root())
 	for _, name := range slices.Sorted(maps.Keys(release)) {
 		if !current[name] {
-			released.Report(t, name, "the reference no longer has this name")
+			released.Report(t, name, "the reference no longer has this name, choice or default")
 		}
 	}
 }
@@ -56,7 +57,13 @@ func namesInReferences(t *testing.T, root string) map[string]bool {
 				prefix = r.page + "#" + strings.Trim(line, "# \n") + ":"
 			}
 			for _, match := range r.name.FindAllStringSubmatch(line, -1) {
-				names[strings.ReplaceAll(prefix+strings.Join(match[1:], ""), " ", "-")] = true
+				name := strings.ReplaceAll(prefix+strings.Join(match[1:], ""), " ", "-")
+				names[name] = true
+				if r.byHeading && strings.HasPrefix(line, "|") {
+					for _, value := range valuesIn(line) {
+						names[name+value] = true
+					}
+				}
 			}
 		}
 		if found := len(names) - before; found < 20 {
@@ -64,6 +71,43 @@ func namesInReferences(t *testing.T, root string) map[string]bool {
 		}
 	}
 	return names
+}
+
+var (
+	choicesCell = regexp.MustCompile("^\\| `[\\w.]+` \\| (`[^|]+)\\|")
+	quotedWord  = regexp.MustCompile("`([^`]+)`")
+	// defaultValue matches the first word of a default, in each of the ways that the pages state one.
+	defaultValue = regexp.MustCompile("([^ ]+) \\((?:the )?default\\)|=\"([^\" ]+)\"`|" +
+		"(?:\\(default:?|[Dd]efaults to) ([^ ,;)]*[^ ,;).])")
+)
+
+// valuesIn returns the choices and the default in the row of a flag or an option, each as a suffix for its name.
+func valuesIn(row string) (suffixes []string) {
+	if cell := choicesCell.FindStringSubmatch(row); cell != nil {
+		for _, choice := range quotedWord.FindAllStringSubmatch(cell[1], -1) {
+			suffixes = append(suffixes, "="+choice[1])
+		}
+	}
+	if value := defaultValue.FindStringSubmatch(row); value != nil {
+		suffixes = append(suffixes, ":default="+strings.Trim(strings.Join(value[1:], ""), "`\""))
+	}
+	return suffixes
+}
+
+func TestValuesIn(t *testing.T) {
+	for row, want := range map[string]string{
+		"| `on_loss` | `stop` (default), `skip` | What to do. |":        "=stop =skip :default=stop",
+		"| `idle` | string | Defaults to 1m. Use `never` to wait. |":    ":default=1m",
+		"| `start` | string | It defaults to `earliest`. |":             ":default=earliest",
+		"| `--lease=DURATION`<br>`SABOT_LEASE` | Lease (default 5s). |": ":default=5s",
+		"| `--log-format=\"text\"` | Format: text or json. |":           ":default=text",
+		"| `start` | string | Where: earliest (the default), latest. |": ":default=earliest",
+		"| `--fresh` | Start over. |":                                   "",
+	} {
+		if got := strings.Join(valuesIn(row), " "); got != want {
+			t.Errorf("%s: got %q, want %q", row, got, want)
+		}
+	}
 }
 
 // Every Go name that the documentation of the last release shows still exists, and has the same type.
@@ -87,9 +131,10 @@ func TestReleasedGoNamesExist(t *testing.T) {
 		checked++
 		switch is := current[name]; {
 		case is == nil:
-			released.Report(t, name, "it no longer exists")
+			released.Report(t, path.Base(name), name+" no longer exists")
 		case !isCompatible(was, is):
-			released.Report(t, name, fmt.Sprintf("it was %s, and is %s", typeText(was.Type()), typeText(is.Type())))
+			change := fmt.Sprintf("%s was %s, and is %s", name, typeText(was.Type()), typeText(is.Type()))
+			released.Report(t, path.Base(name), change)
 		}
 	}
 	if checked < 100 {
@@ -150,7 +195,7 @@ func exportedNames(t *testing.T, root string, paths []string) map[string]types.O
 			if !declared.Exported() {
 				continue
 			}
-			name = strings.TrimPrefix(p.PkgPath, path.Dir(module)+"/") + "." + name
+			name = p.PkgPath + "." + name
 			names[name] = declared
 			for _, member := range membersOf(declared) {
 				if member.Exported() {

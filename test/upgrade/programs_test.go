@@ -44,20 +44,31 @@ func TestReleasedGoCodeCompiles(t *testing.T) {
 // compilerError matches the file, the line and the message of an error.
 var compilerError = regexp.MustCompile(`(?m)^(\S+?):(\d+)(?::\d+)?: (.*)`)
 
-// reportCompilerErrors reports each error under the place in the release that causes it.
-func reportCompilerErrors(t *testing.T, root, output string) {
+// undefinedName matches the error for a name that a package no longer has.
+var undefinedName = regexp.MustCompile(`^undefined: (\w+\.\w+)`)
+
+// reportCompilerErrors reports each error under the name that is missing, or else under its place in the
+// release. It returns the files that have errors.
+func reportCompilerErrors(t *testing.T, root, output string) (files []string) {
 	t.Helper()
 	errors := compilerError.FindAllStringSubmatch(output, -1)
 	if output != "" && len(errors) == 0 {
-		t.Error(output)
+		t.Fatal(output)
 	}
 	for _, e := range errors {
-		file := e[1]
+		file := path.Clean(e[1])
+		files = append(files, file)
 		for _, prefix := range []string{root, tier.Root(), module, releasedFolder} {
 			file = strings.TrimPrefix(file, prefix+"/")
 		}
-		released.Report(t, file+":"+e[2], e[3])
+		place := file + ":" + e[2]
+		name := place
+		if undefined := undefinedName.FindStringSubmatch(e[3]); undefined != nil {
+			name = undefined[1]
+		}
+		released.Report(t, name, place+" of the release: "+e[3])
 	}
+	return files
 }
 
 // The examples in the Go documentation of the last release still print what they show.
@@ -75,13 +86,24 @@ func TestReleasedGoExamplesRun(t *testing.T) {
 		code[file] = packageClause.ReplaceAllString(string(source), "package released")
 	}
 	binary := programtest.Folder{T: t, Dir: t.TempDir(), Program: filepath.Join(t.TempDir(), "examples")}
-	if out, err := code.Go(t, tier.Root(), "test", "-c", "-vet=off", "-o", binary.Program, "./"+releasedFolder); err != nil {
-		reportCompilerErrors(t, root, out)
-		return
+	for {
+		out, err := code.Go(t, tier.Root(), "test", "-c", "-vet=off", programtest.AllErrors, "-o", binary.Program,
+			"./"+releasedFolder)
+		if err == nil {
+			break
+		}
+		// An upgrade step may excuse these errors. The examples in the other files must still run.
+		before := len(code)
+		for _, file := range reportCompilerErrors(t, root, out) {
+			delete(code, file)
+		}
+		if len(code) == before || len(code) == 0 {
+			t.Fatalf("no example is left to run: %v\n%s", err, out)
+		}
 	}
 	examples := strings.Fields(binary.Run("-test.list", "^Example"))
-	if len(examples) < 5 {
-		t.Fatalf("found only the examples %q", examples)
+	if len(examples) == 0 {
+		t.Fatal("found no examples")
 	}
 	for _, example := range examples {
 		released.Check(t, example, func(t *testing.T) {

@@ -48,6 +48,8 @@ var recordings = []recording{
 	{name: "19-streams", job: "17-streams", record: recordViews, check: checkViews},
 	{name: "19-index", job: "18", record: recordViews, check: checkViews},
 	{name: "19-unique", job: "18-unique", record: recordViews, check: checkViews},
+	{name: "19-functions", record: recordViews, check: checkViews},
+	{name: "19-custom", goFlags: []string{"--custom"}, record: recordViews, check: checkViews},
 
 	{name: "19-edited", record: recordEdited, check: checkEdited},
 	{name: "19-clients", record: recordClients, check: checkClients},
@@ -107,6 +109,12 @@ func TestRecordingsResume(t *testing.T) {
 			if _, err := os.Stat(filepath.Join(r.folder(), "bucket")); err != nil {
 				r.make(t)
 			}
+			t.Cleanup(func() {
+				if t.Failed() {
+					t.Log("Today's code may misread what users have stored. Make it read this bucket, if necessary " +
+						"through a migration, and never record it again. See testdata/recorded/README.md.")
+				}
+			})
 			empty := func() shop {
 				s := r.newShop(t, sabot)
 				if r.goFlags != nil {

@@ -42,9 +42,11 @@ func TestFormatFollowsTheSchema(t *testing.T) {
 
 	unexplained, stale := compareSchemas(strings.Split(strings.TrimSpace(string(recorded)), "\n"), current, string(changes))
 	if len(unexplained) > 0 {
-		t.Errorf("these stored fields differ from format %d:\n\n%s\n\nRaise checkpoint.Format, or copy these lines to %s "+
-			"and say there why the previous version reads such a bucket right. If they are not stored, list their "+
-			"file in notStored.", checkpoint.Format, strings.Join(unexplained, "\n"), changesFile)
+		t.Errorf("these stored fields differ from format %d:\n\n%s\n\nToday's code must still read the buckets that have "+
+			"the earlier fields. If the previous version would misread a new bucket, raise checkpoint.Format. Otherwise, "+
+			"copy these lines to %s, and say there why each version reads the buckets of the other right. If the fields "+
+			"are never stored, add their file to notStored in storedfields_test.go.",
+			checkpoint.Format, strings.Join(unexplained, "\n"), changesFile)
 	}
 	if len(stale) > 0 {
 		t.Errorf("remove these lines from %s, because they are no difference from format %d:\n%s",

@@ -2,11 +2,11 @@ package programtest
 
 import (
 	"encoding/json"
-	"fmt"
 	"maps"
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/sabot-stream/sabot/internal/testutil/testcache"
@@ -28,16 +28,16 @@ func (o Overlay) Packages() []string {
 	return slices.Sorted(maps.Keys(packages))
 }
 
-// Go runs a subcommand of go in the module at root, and returns all of its output.
+// Go runs a subcommand of go in the module at root, and returns all of its output. That names
+// the files by their paths in the overlay.
 func (o Overlay) Go(t testing.TB, root, subcommand string, args ...string) (string, error) {
 	t.Helper()
 	testcache.Sources(t, ".", "./...") // The code may import any of them.
 	f := Folder{T: t, Dir: t.TempDir()}
 	replace := map[string]string{}
 	for path, source := range o {
-		name := fmt.Sprint(len(replace), ".go")
-		f.Write(name, source)
-		replace[filepath.Join(root, path)] = filepath.Join(f.Dir, name)
+		f.Write(path, source)
+		replace[filepath.Join(root, path)] = filepath.Join(f.Dir, path)
 	}
 	encoded, err := json.Marshal(map[string]any{"Replace": replace})
 	f.must(err)
@@ -46,14 +46,18 @@ func (o Overlay) Go(t testing.TB, root, subcommand string, args ...string) (stri
 	cmd.Args = append(cmd.Args, args...)
 	cmd.Dir = root
 	out, err := cmd.CombinedOutput()
-	return string(out), err
+	return strings.ReplaceAll(string(out), f.Dir+"/", ""), err
 }
+
+// AllErrors is a flag of the go command, without which the compiler stops after ten errors.
+const AllErrors = "-gcflags=-e"
 
 // Compile compiles the packages against today's code without linking them, and returns the errors
 // of the compiler, or "".
 func (o Overlay) Compile(t testing.TB) string {
 	t.Helper()
-	out, err := o.Go(t, tier.Root(), "list", append([]string{"-export", "-f={{if false}}{{end}}"}, o.Packages()...)...)
+	flags := []string{"-export", AllErrors, "-f={{if false}}{{end}}"}
+	out, err := o.Go(t, tier.Root(), "list", append(flags, o.Packages()...)...)
 	if err != nil && out == "" {
 		t.Fatal(err)
 	}

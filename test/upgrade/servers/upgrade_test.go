@@ -66,8 +66,12 @@ func TestMirrorsOfPostgres(t *testing.T) {
 
 	u.expectView("table revenue", db.Rows(revenue))
 	u.expectLake("lake/orders", orderColumns, db.Rows(allOrders))
-	latest := map[string]string{}
+	latest, partitions := map[string]string{}, map[string]int32{}
 	for _, r := range committedRecords(t, "shop.orders") {
+		if earlier, ok := partitions[string(r.Key)]; ok && earlier != r.Partition {
+			t.Fatalf("the key %s has moved to another partition, which breaks the order of its changes", r.Key)
+		}
+		partitions[string(r.Key)] = r.Partition
 		if r.Value == nil {
 			delete(latest, string(r.Key))
 		} else {

@@ -1,4 +1,4 @@
-// This program is the job of the recordings 17-go and 19-go. It has the kinds of state that SQL
+// This program is the job of the recordings in Go. It has the kinds of state that SQL
 // cannot create. Change it only to follow an upgrade step in CHANGELOG.md.
 package main
 
@@ -30,6 +30,7 @@ const century = 100 * 365 * 24 * time.Hour
 type params struct {
 	Poll    time.Duration `help:"How often to look for new input; 0: the input ends."`
 	Inserts bool          `help:"Also append the rows of a changelog to files. Only 19-go does."`
+	Custom  bool          `help:"Compute only a user-defined aggregate, as 19-custom does."`
 }
 
 func main() { run.Main(recordedGoJob) }
@@ -39,6 +40,10 @@ func recordedGoJob(p params) *sabot.Job {
 	source := job.Source("visits", file.Source{URL: "in/visits/*.jsonl", Like: recordedVisit{}, Watch: p.Poll})
 	visits := sabot.FilterFunc(source, "known", func(v recordedVisit) (bool, error) { return v.Who != "guest 0", nil }).
 		EventTime(sabot.Col("at"), sabot.MaxDelay(time.Minute))
+	if p.Custom {
+		visits.KeyBy("who").Aggregate("times", sabot.Custom("at", timeSpan).As("seconds")).View("spans")
+		return job
+	}
 	byWho, byStore := visits.KeyBy("who"), visits.KeyBy("store")
 	n := sabot.Count().As("n")
 
@@ -61,6 +66,13 @@ func recordedGoJob(p params) *sabot.Job {
 		sabot.FilterFunc(job.Source("orders", changes), "stable", neverChanges).Sink("inserts", file.Sink{URL: "out"})
 	}
 	return job
+}
+
+// timeSpan computes the seconds between the first and the last of some times.
+var timeSpan = sabot.Aggregator[time.Time, [2]int64, int64]{
+	New:    func() [2]int64 { return [2]int64{1 << 62, 0} },
+	Add:    func(s [2]int64, at time.Time) [2]int64 { return [2]int64{min(s[0], at.Unix()), max(s[1], at.Unix())} },
+	Result: func(s [2]int64) int64 { return s[1] - s[0] },
 }
 
 // reportHandles emits the contents of a handle of each kind after each visit, and then a reminder.

@@ -1,0 +1,2 @@
+-- The job of this bucket is the program in testdata/gojob, with --custom.
+-- check: select v::text from shop.spans v order by 1
