@@ -89,6 +89,8 @@ func TestResultIsCachedUntilAnInputChanges(t *testing.T) {
 		t.Helper()
 		cmd := exec.CommandContext(t.Context(), "go", "test", "-vet=off", "./user")
 		cmd.Dir = filepath.Join(root, module)
+		// Whoever repeats all tests in this way would also turn off the cache that is being tested.
+		cmd.Env = append(os.Environ(), "GOFLAGS="+strings.ReplaceAll(os.Getenv("GOFLAGS"), "-count=1", ""))
 		out, err := cmd.CombinedOutput()
 		if err != nil {
 			t.Fatalf("%v\n%s", err, out)
