@@ -61,8 +61,8 @@ func TestPartsContinueAndAreRemembered(t *testing.T) {
 			outcomes = append(outcomes, match[1])
 		}
 		ran := strings.Join(strings.Fields(clone.Read("ran.log")), " ")
-		hasFailed := result.Code != 0
-		if ran != c.ran || strings.Join(outcomes, ", ") != c.outcomes || hasFailed != strings.Contains(c.outcomes, "FAILED") {
+		hasRightCode := (result.Code != 0) == strings.Contains(c.outcomes, "FAILED")
+		if ran != c.ran || strings.Join(outcomes, ", ") != c.outcomes || !hasRightCode {
 			t.Errorf("%s: ran %q with %+v, want %q with %q", c.step, ran, result, c.ran, c.outcomes)
 		}
 	}

@@ -35,7 +35,7 @@ func TestEveryKindOfStateIsRecorded(t *testing.T) {
 	declared := declaredKinds(t)
 	for _, kind := range declared {
 		if !recorded[kind] && unrecorded[kind] == "" {
-			t.Errorf("no recorded bucket has the %s: testdata/recorded/README.md says how to add one", kind)
+			t.Errorf("no recorded bucket has the %s: %s says how to add one", kind, recordedReadme)
 		}
 	}
 	for kind := range recorded {
@@ -69,7 +69,7 @@ func TestEveryAggregateIsRecorded(t *testing.T) {
 		}
 		for _, f := range functions {
 			if !regexp.MustCompile(`\b` + f[1] + `\(`).MatchString(scripts) {
-				t.Errorf("no recorded job calls %s: testdata/recorded/README.md says how to add one", f[1])
+				t.Errorf("no recorded job calls %s: %s says how to add one", f[1], recordedReadme)
 			}
 		}
 	}

@@ -16,10 +16,15 @@ import (
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 )
 
-// recordWith is explained in testdata/recorded/README.md.
+const (
+	recordedFolder = "../../cmd/sabot/testdata/recorded"
+	recordedReadme = "cmd/sabot/testdata/recorded/README.md"
+)
+
+// recordWith is explained in recordedReadme.
 var recordWith = flag.String("record", "", "make the missing recordings with the `released` or the current program")
 
-// recording is a folder in testdata/recorded, with a bucket that an earlier version has written.
+// recording is a folder in recordedFolder, with a bucket that an earlier version has written.
 type recording struct {
 	name string // of the folder; it begins with the format of the bucket
 	job  string // the recording whose folder has the files of the job; empty: its own
@@ -62,7 +67,7 @@ var recordings = []recording{
 	{name: "19-cluster", record: recordCluster, check: checkCluster},
 }
 
-func (r recording) folder() string { return filepath.Join("testdata/recorded", r.name) }
+func (r recording) folder() string { return filepath.Join(recordedFolder, r.name) }
 
 func (r recording) format() int {
 	prefix, _, _ := strings.Cut(r.name, "-")
@@ -75,7 +80,7 @@ func (r recording) newShop(t *testing.T, sabot string) shop {
 	t.Helper()
 	s := newShop(t, sabot)
 	s.goFlags = r.goFlags
-	s.copyFiles(filepath.Join("testdata/recorded", cmp.Or(r.job, r.name)))
+	s.copyFiles(filepath.Join(recordedFolder, cmp.Or(r.job, r.name)))
 	return s
 }
 
@@ -112,7 +117,7 @@ func TestRecordingsResume(t *testing.T) {
 			t.Cleanup(func() {
 				if t.Failed() {
 					t.Log("Today's code may misread what users have stored. Make it read this bucket, if necessary " +
-						"through a migration, and never record it again. See testdata/recorded/README.md.")
+						"through a migration, and never record it again. See " + recordedReadme)
 				}
 			})
 			empty := func() shop {
@@ -144,7 +149,7 @@ func (r recording) make(t *testing.T) {
 	case "current":
 		root, sabot = tier.Root(), programtest.Path(t, "cmd/sabot")
 	default:
-		t.Fatal("the folder has no bucket: testdata/recorded/README.md says how to record one")
+		t.Fatalf("the folder has no bucket: %s says how to record one", recordedReadme)
 	}
 	s := r.newShop(t, sabot)
 	if r.goFlags != nil {
@@ -174,9 +179,9 @@ func TestRecordingsAreListed(t *testing.T) {
 		}
 	}
 	if !hasCurrentFormat {
-		t.Errorf("format %d has no recording: testdata/recorded/README.md says how to add one", checkpoint.Format)
+		t.Errorf("format %d has no recording: %s says how to add one", checkpoint.Format, recordedReadme)
 	}
-	folders, err := filepath.Glob("testdata/recorded/*/bucket")
+	folders, err := filepath.Glob(recordedFolder + "/*/bucket")
 	must(t, err)
 	for _, bucket := range folders {
 		if !slices.Contains(listed, filepath.Dir(bucket)) {

@@ -24,7 +24,7 @@ func checkViews(r recorded) {
 	if r.goJob != "" {
 		return
 	}
-	// Without its rules, the optimizer stands in for a later one that chooses other plans.
+	// Disabling the rules simulates a later optimizer that chooses other plans.
 	other := r.another()
 	other.advance(2, "--disable-rule="+strings.Join(plan.SQLRules(), ","))
 	other.expectAnswers("after resuming without the optimizer's rules", want.after)

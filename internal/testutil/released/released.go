@@ -1,5 +1,5 @@
 // Package released gives tests the program, the sources and the documentation of the last release,
-// to hold today's code to what that release has promised. make released installs them.
+// so that they can check its promises against today's code. make released installs them.
 //
 // Stored data must stay readable without exception. A program that follows the release's
 // documentation may break only if CHANGELOG.md has an upgrade step for it. That step is a list item

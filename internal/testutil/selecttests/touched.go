@@ -8,12 +8,13 @@ import (
 	"strings"
 )
 
-// testedElsewhere maps the files and folders without tests of their own to the package that tests them.
+// testedElsewhere maps files and folders to the package that tests them, if that is not the one around them.
 var testedElsewhere = map[string]string{
-	"README.md":      "test/docs",
-	"docs":           "test/docs",
-	"python":         "test/docs",
-	"docs/internals": "test/repo",
+	"README.md":                   "test/docs",
+	"docs":                        "test/docs",
+	"python":                      "test/docs",
+	"cmd/sabot/testdata/recorded": "test/upgrade",
+	"docs/internals":              "test/repo",
 }
 
 // changedFiles returns the files that differ from a Git revision, including those that Git does not track yet.

@@ -73,7 +73,8 @@ func (u upgrade) resume() {
 	u.t.Helper()
 	result := u.current.Try("run", "job.sql", "--until-idle")
 	printed := result.Stdout + result.Stderr
-	if result.Code != 0 || strings.Contains(strings.ToLower(printed), "warn") || strings.Contains(printed, "changed graph") {
+	hasWarned := strings.Contains(strings.ToLower(printed), "warn")
+	if result.Code != 0 || hasWarned || strings.Contains(printed, "changed graph") {
 		u.t.Fatalf("the job does not simply resume (exit code %d):\n%s", result.Code, printed)
 	}
 	u.current.Run("fsck")
@@ -111,7 +112,8 @@ func (u upgrade) expectLake(table string, columns []string, want []string) {
 	}
 	testcache.Files(u.t, script)
 	folder := filepath.Join(u.current.Dir, table)
-	queries, err := json.Marshal(map[string]string{folder: "select concat_ws(',', " + strings.Join(columns, ", ") + ") from t"})
+	query := "select concat_ws(',', " + strings.Join(columns, ", ") + ") from t"
+	queries, err := json.Marshal(map[string]string{folder: query})
 	must(u.t, err)
 	cmd := exec.CommandContext(u.t.Context(), python, filepath.Join(tier.Root(), script))
 	cmd.Stdin = strings.NewReader(string(queries))
@@ -138,7 +140,8 @@ func committedRecords(t *testing.T, topic string) (records []*kgo.Record) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), tier.Timeout)
 	defer cancel()
-	client := kafkaClient(t, kgo.ConsumeTopics(topic), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.KeepControlRecords())
+	client := kafkaClient(t, kgo.ConsumeTopics(topic), kgo.FetchIsolationLevel(kgo.ReadCommitted()),
+		kgo.KeepControlRecords())
 
 	// The broker writes the markers of a transaction after it has confirmed the commit.
 	var ends kadm.ListedOffsets
