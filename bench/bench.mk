@@ -1,6 +1,7 @@
 # The benchmarks, which README.md in this folder describes. The Makefile includes this file.
 
 .PHONY: bench bench-compare bench-pebble bench-dbsp bench-python bench-flink bench-report bench-page bench-programs
+.PHONY: bytewax
 
 bench: ## run the benchmarks of the hot loops, each next to a plain loop
 	$(GO) test -run '^$$' -bench . -benchtime 0.5s ./arrow/... ./internal/worker/exchange/... ./objstate/... ./internal/operators/... ./timers/...
@@ -24,14 +25,12 @@ bench-pebble: ## compare state access with Pebble: make bench-pebble ARGS="--qui
 bench-dbsp: bin/bench-dbsp build duckdb ## compare with Feldera's DBSP: make bench-dbsp ARGS="--only top"; needs Rust 1.95
 	bin/sabot-bench dbsp --duckdb .tools/duckdb $(ARGS)
 
-bench-python: .tools/bytewax/installed build ## compare a process function in Python with Bytewax; needs Linux and micromamba
+bench-python: bytewax build ## compare a process function in Python with Bytewax; needs Linux and micromamba
 	.tools/bytewax/bin/python bench/peers/python/compare.py bin/sabot $(ARGS)
 
 # Bytewax has no wheels for a later Python than 3.12.
-.tools/bytewax/installed: | .tools/conda/python3.12/bin/python
-	$| -m venv --clear $(@D)
-	$(@D)/bin/pip install -q --disable-pip-version-check bytewax==0.21.1
-	@touch $@
+bytewax: python3.12
+	$(TOOL) bytewax 'from_pip .tools/conda/python3.12/bin/python bytewax==0.21.1'
 
 bench-flink: bin/flink build ## compare with Apache Flink: make bench-flink QUERIES=q4,q19 EVENTS=5M; needs Java 25 and Maven
 	$(GO) run ./bench/peers/flink $(if $(QUERIES),-queries $(QUERIES)) $(if $(EVENTS),-events $(EVENTS)) $(ARGS)
