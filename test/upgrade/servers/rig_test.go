@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -126,6 +127,11 @@ func (u upgrade) expectLake(table string, columns []string, want []string) {
 		u.expect(table+" in "+reader, rows[folder][reader], want)
 	}
 }
+
+var topicCount atomic.Int64
+
+// newTopic returns a name that no earlier run of a test has used on the shared broker.
+func newTopic(prefix string) string { return fmt.Sprint(prefix, topicCount.Add(1)) }
 
 func kafkaClient(t *testing.T, options ...kgo.Opt) *kgo.Client {
 	t.Helper()

@@ -47,12 +47,14 @@ func TestMirrorsOfPostgres(t *testing.T) {
 	t.Parallel()
 	db := postgres.Get(t).Database(t)
 	app := newApplication(db.Exec)
+	t.Cleanup(db.DropSlots)
+	topics := newTopic("shop")
 	u := newUpgrade(t, "PGURL="+db.URL, "BROKER="+kafka.Get(t).Addr)
 	u.old.Write("job.sql", `
 		CREATE MIRROR lake FROM (connector = 'postgres', url = '${PGURL}', create = true)
 		  TO (connector = 'iceberg', url = 'lake/{table}', roll_age = '1s');
 		CREATE MIRROR events FROM (connector = 'postgres', url = '${PGURL}', create = true)
-		  TO (connector = 'kafka', brokers = '${BROKER}', topic = 'shop.{table}', format = 'json', partitions = 2);
+		  TO (connector = 'kafka', brokers = '${BROKER}', topic = '`+topics+`.{table}', format = 'json', partitions = 2);
 		CREATE MATERIALIZED VIEW revenue AS
 		  SELECT region, count(*) AS orders, sum(cents) AS cents
 		  FROM lake.public.orders JOIN lake.public.stores ON stores.id = store GROUP BY region;`)
@@ -67,7 +69,7 @@ func TestMirrorsOfPostgres(t *testing.T) {
 	u.expectView("table revenue", db.Rows(revenue))
 	u.expectLake("lake/orders", orderColumns, db.Rows(allOrders))
 	latest, partitions := map[string]string{}, map[string]int32{}
-	for _, r := range committedRecords(t, "shop.orders") {
+	for _, r := range committedRecords(t, topics+".orders") {
 		if earlier, ok := partitions[string(r.Key)]; ok && earlier != r.Partition {
 			t.Fatalf("the key %s has moved to another partition, which breaks the order of its changes", r.Key)
 		}
@@ -166,7 +168,8 @@ func TestViewsInPlace(t *testing.T) {
 func TestStreamToKafkaAndIceberg(t *testing.T) {
 	t.Parallel()
 	client := kafkaClient(t)
-	_, err := kadm.NewClient(client).CreateTopic(t.Context(), 3, 1, nil, "placed")
+	input, output := newTopic("placed"), newTopic("forwarded")
+	_, err := kadm.NewClient(client).CreateTopic(t.Context(), 3, 1, nil, input)
 	must(t, err)
 	var sent []string
 	cents := 0
@@ -175,18 +178,18 @@ func TestStreamToKafkaAndIceberg(t *testing.T) {
 		for range 10 {
 			o := order{len(sent), len(sent) % 4, len(sent) * 37 % 1000}
 			value := fmt.Sprintf(`{"id": %d, "store": %d, "cents": %d}`, o.ID, o.Store, o.Cents)
-			records = append(records, &kgo.Record{Topic: "placed", Key: []byte(strconv.Itoa(o.ID)), Value: []byte(value)})
+			records = append(records, &kgo.Record{Topic: input, Key: []byte(strconv.Itoa(o.ID)), Value: []byte(value)})
 			sent = append(sent, o.String())
 			cents += o.Cents
 		}
 		must(t, client.ProduceSync(t.Context(), records...).FirstErr())
 	}
 	u := newUpgrade(t, "BROKER="+kafka.Get(t).Addr)
-	const script = `
+	script := `
 		CREATE TABLE placed (id int, store int, cents int)
-		  WITH (connector = 'kafka', brokers = '${BROKER}', topic = 'placed');
+		  WITH (connector = 'kafka', brokers = '${BROKER}', topic = '` + input + `');
 		CREATE TABLE forwarded
-		  WITH (connector = 'kafka', brokers = '${BROKER}', topic = 'forwarded', create = true, partitions = 2);
+		  WITH (connector = 'kafka', brokers = '${BROKER}', topic = '` + output + `', create = true, partitions = 2);
 		CREATE TABLE archive WITH (connector = 'iceberg', url = 'lake/archive', roll_age = '1s');
 		INSERT INTO forwarded TABLE placed;
 		INSERT INTO archive TABLE placed;
@@ -211,7 +214,7 @@ func TestStreamToKafkaAndIceberg(t *testing.T) {
 	u.current.Run("run", "follower.sql", "--until-idle", "--bucket=follower")
 
 	var forwarded []string
-	for _, r := range committedRecords(t, "forwarded") {
+	for _, r := range committedRecords(t, output) {
 		forwarded = append(forwarded, decodeOrder(t, r.Value).String())
 	}
 	u.expect("the topic", forwarded, sent)
