@@ -89,6 +89,8 @@ type feed struct {
 	partial bool      // the last delivery ended inside a transaction
 	flushed time.Time // when positions were last delivered
 
+	owesPosition bool // the log has advanced since then, without any rows
+
 	needsTimes   bool  // some table does
 	through      int64 // as in connectors.Changes
 	hasHeartbeat bool  // through has reached the time of a verification
@@ -307,6 +309,7 @@ func (f *feed) flush(ctx context.Context) error {
 		}
 	}
 	f.rows, f.bytes, f.partial, f.flushed = 0, 0, f.inTransaction(), wall.Now()
+	f.owesPosition = false
 	if err := f.deliver(ctx, chunks); err != nil {
 		return err
 	}

@@ -271,17 +271,24 @@ func (s *logStream) announce(ctx context.Context, now time.Time) error {
 		s.announced, s.hasHeartbeat = s.lsn, true
 		return s.flush(ctx)
 	}
-	if s.open || (s.lsn == s.announced && s.rows == 0) {
+	if s.open {
 		return nil
 	}
+	hasAdvanced := s.lsn != s.announced
 	s.announced = s.lsn
 	// The first position is sent only at the end of the log, so that a short run releases all of
 	// it.
 	mayReportPosition := s.lsn >= s.verified || !s.flushed.IsZero()
-	if s.rows > 0 || (now.Sub(s.flushed) >= quietInterval && mayReportPosition) {
+	isPositionDue := mayReportPosition && now.Sub(s.flushed) >= quietInterval
+	// The server may write nothing more, so a position that came too early is sent once it is due.
+	switch {
+	case s.rows > 0 || (isPositionDue && (hasAdvanced || s.owesPosition)):
 		return s.flush(ctx)
+	case hasAdvanced:
+		s.owesPosition = true
+		return s.deliver(ctx, nil)
 	}
-	return s.deliver(ctx, nil)
+	return nil
 }
 
 // verifyAll verifies the definitions of all tables. The end of the log is published afterwards, so
