@@ -70,7 +70,7 @@ type SourceCapabilities struct {
 // DefaultDiscoverEvery is the interval for sources whose splits rarely change.
 const DefaultDiscoverEvery = 30 * time.Second
 
-// Backlog says how the engine finds the end of the rows that a split holds when it is first read.
+// Backlog says how the engine finds the end of the rows that a split holds at a start.
 type Backlog uint8
 
 // The kinds of backlog.

@@ -25,6 +25,10 @@ type Env struct {
 	// Warn tells the user about input that a source leaves unread. It is set for Describe and Discover, unless
 	// nobody would see it. Unlike Notice, it is shown at every start, and while the job runs.
 	Warn func(string)
+	// Bucket and Outputs name the job's own bucket, and the places of its sinks as in OwnedSink. A source must not read
+	// what the job writes there. They are set for Describe and Discover.
+	Bucket  string
+	Outputs []string
 	// RowLimit is set for the readers of a process or a statement whose memory is limited.
 	RowLimit RowLimit
 	// OnNewCopy receives the calls of ReportNewCopy. A job sets it for its readers.
@@ -131,6 +135,8 @@ type OpenRequest struct {
 	// EventTime means that the rows advance a watermark. The reader of a Discoverer then must not run
 	// ahead of splits that have yet to be discovered; see SetAside.Interrupted.
 	EventTime bool
+	// TimeZone is the zone of an instant whose text has no offset, as SET TIME ZONE spells it. Empty: UTC.
+	TimeZone string
 	// SkipLost means that the job continues if the input is replaced, once a discovery has noticed that.
 	SkipLost bool
 	// Dictionaries allows the reader to dictionary-encode string columns, with 32-bit indices, in any

@@ -108,7 +108,7 @@ type Chunk struct {
 	// Unknown counts, by field name, the chunk's records with a field that is not in OpenRequest.Columns.
 	// The job's summary lists these fields.
 	Unknown map[string]int64
-	// Removed counts, by column, the chunk's records whose schema has removed its field. They have null or a
+	// Removed counts, by column, the records whose schema or producer has removed its field. They have null or a
 	// default there. The job's summary lists these columns.
 	Removed map[string]int64
 	Done    float64 // fraction of the split that has been read, from 0 to 1

@@ -1,6 +1,7 @@
 package formats
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -49,7 +50,7 @@ func (f CSV) NewDecoder(_ context.Context, t Topic, columns []Column) (Decoder, 
 	if t.Columns == nil {
 		return nil, base.WithKind(base.Invalid, errors.New("decode CSV: the order of the columns is not known"))
 	}
-	d := &csvDecoder{format: f, columns: columns, width: t.Columns.NumFields()}
+	d := &csvDecoder{format: f, columns: withRules(t, columns), width: t.Columns.NumFields()}
 	for _, c := range columns {
 		at := slices.IndexFunc(t.Columns.Fields(), func(f arrow.Field) bool { return f.Name == c.Name })
 		d.fieldOf = append(d.fieldOf, at)
@@ -73,6 +74,7 @@ func (d *csvDecoder) Decode(_ context.Context, to *batch.Builder, message []byte
 	if !text.ValidUTF8(message) {
 		return errInvalidUTF8
 	}
+	message = trimFraming(message)
 	fields, err := text.SplitCSV(message, d.format.Separator(), d.fields[:0])
 	if err != nil {
 		return &Bad{Reason: err.Error()}
@@ -80,6 +82,9 @@ func (d *csvDecoder) Decode(_ context.Context, to *batch.Builder, message []byte
 	d.fields = fields
 	if len(fields) != d.width {
 		return &Bad{Reason: fmt.Sprintf("it has %d fields, but there are %d columns", len(fields), d.width)}
+	}
+	if d.format.IsBlank(message) {
+		return &Bad{Reason: "all of its fields are empty"}
 	}
 	for i, k := range d.fieldOf {
 		c := &d.columns[i]
@@ -93,6 +98,21 @@ func (d *csvDecoder) Decode(_ context.Context, to *batch.Builder, message []byte
 		}
 	}
 	return nil
+}
+
+// trimFraming removes the byte order mark and the line end with which CSV writers frame a record.
+func trimFraming(message []byte) []byte {
+	if n := len(message); n > 0 && message[n-1] == '\n' {
+		message = bytes.TrimSuffix(message[:n-1], []byte("\r"))
+	}
+	return bytes.TrimPrefix(message, []byte("\uFEFF"))
+}
+
+// IsBlank reports whether a record has several fields, but only their separators. Spreadsheets save their
+// unused rows like that.
+func (f CSV) IsBlank(record []byte) bool {
+	comma := f.Separator()
+	return len(record) > 0 && record[0] == comma && bytes.Count(record, record[:1]) == len(record)
 }
 
 // isNull reports whether a field is null. Quotes matter only for strings, because producers that

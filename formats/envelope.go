@@ -15,7 +15,7 @@ const envelopeDepth = 3
 
 // envelope handles a valid object that has filled no column, and returns the number of columns that
 // it fills. It unwraps Kafka Connect's envelope. Any other object whose columns are all nested is a
-// bad record, because it would otherwise become a row of nulls.
+// bad record.
 func (d *jsonDecoder) envelope(to *batch.Builder, m []byte) (found int, err error) {
 	if schema, payload := d.connectParts(m); payload != nil {
 		d.extras = d.extras[:0] // the envelope's members are not unknown fields
@@ -25,12 +25,12 @@ func (d *jsonDecoder) envelope(to *batch.Builder, m []byte) (found int, err erro
 		if err := d.checkDecimals(schema, payload); err != nil {
 			return 0, err
 		}
-		if found, err = d.object(to, payload); found > 0 || err != nil {
+		if found, err = d.object(to, payload); found > 0 || d.hasColumn || err != nil {
 			return found, err
 		}
 		m = payload
 	}
-	if bytes.Count(m, []byte("{")) == 1 { // the common case: a flat object without the columns that the job reads
+	if bytes.Count(m, []byte("{")) == 1 { // it is flat
 		return 0, nil
 	}
 	if parent, ok := d.findColumns(m, envelopeDepth); ok && parent != "" {

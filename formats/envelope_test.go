@@ -22,8 +22,10 @@ func TestEnvelopes(t *testing.T) {
 		`{"schema":{"name":"org.apache.kafka.connect.data.Decimal"},"payload":{"price":"1234"}}`,
 	)
 	defer rows.Release()
-	wantLines(t, "rows", rowsOf(rows), "1|(null)", "2|3", "(null)|(null)", "4|(null)", "(null)|(null)")
+	wantLines(t, "rows", rowsOf(rows), "1|(null)", "2|3", "4|(null)")
 	wantLines(t, "bad messages", bad,
+		`it has none of the table's columns, but the fields "schema", "payload"`,
+		`it has none of the table's columns, but the fields "other"`,
 		`its payload is nested in the field "after", and no column is at the top level`,
 		`its payload is nested in the field "data", and no column is at the top level`,
 		`column "price": the Kafka Connect payload encodes decimals in base64`)

@@ -45,6 +45,8 @@ type Topic struct {
 	// instead of null. A generated Avro schema has only valid names, and a decimal for a uint64 instead of
 	// the long that running jobs have registered.
 	Lossless bool
+	// TimeZone is as in connectors.OpenRequest.
+	TimeZone string
 	// RowLimit bounds the blocks of a container file.
 	RowLimit connectors.RowLimit
 }
@@ -68,6 +70,8 @@ type Registered interface {
 type Column struct {
 	arrow.Field
 	At int // its position in the builder
+
+	rules textRules
 }
 
 // Columns returns the columns of a schema with their positions. A connector removes the columns
@@ -75,7 +79,7 @@ type Column struct {
 func Columns(schema *arrow.Schema) []Column {
 	columns := make([]Column, schema.NumFields())
 	for i, f := range schema.Fields() {
-		columns[i] = Column{f, i}
+		columns[i] = Column{Field: f, At: i}
 	}
 	return columns
 }
@@ -107,10 +111,10 @@ func TakeUnknown(d Decoder) map[string]int64 {
 	return nil
 }
 
-// RemovedFields is implemented by decoders that know the versions of their messages' schema.
+// RemovedFields is implemented by decoders that notice if their messages no longer have a field.
 type RemovedFields interface {
 	// RemovedFields returns the number of messages since the last call that lacked each column because
-	// their schema has removed its field, or nil if there were none.
+	// their schema has removed its field, or their producer seems to have. It returns nil if there were none.
 	RemovedFields() map[string]int64
 }
 
@@ -120,6 +124,13 @@ func TakeRemoved(d Decoder) map[string]int64 {
 		return r.RemovedFields()
 	}
 	return nil
+}
+
+// AbsentFields is implemented by decoders whose messages may omit any field.
+type AbsentFields interface {
+	// AbsentFields is like RemovedFields, for the fields that none of the decoder's messages has had. A reader of
+	// files calls it instead, at the end of each file.
+	AbsentFields() map[string]int64
 }
 
 // Encoder encodes rows. It is not safe for concurrent use.

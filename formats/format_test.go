@@ -132,9 +132,8 @@ func TestJSON(t *testing.T) {
 	wantLines(t, "rows", rowsOf(rows),
 		`1|Müller "& Co"|0.5|true|2024-01-02T03:04:05.5Z|AP8=`,
 		`2|{"name":"a/\n"}|(null)|(null)|(null)|(null)`,
-		`(null)|(null)|(null)|(null)|(null)|(null)`,
 		`(null)|(null)|(null)|(null)|(null)|(null)`)
-	if len(bad) != 5 || bad[0] != `column "id": "3" is not a valid bigint` || !strings.Contains(bad[3], "not valid JSON") {
+	if len(bad) != 6 || bad[0] != `column "id": "3" is not a valid bigint` || !strings.Contains(bad[3], "not valid JSON") {
 		t.Errorf("bad messages: %q", bad)
 	}
 	wantLines(t, "messages", encode(t, formats.JSON{}, topic, rows)[:2],

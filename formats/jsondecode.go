@@ -21,6 +21,8 @@ type jsonDecoder struct {
 	*jsonObject // the row
 	columns     []Column
 	declared    *arrow.Schema // all columns that the user has declared; may be nil
+	needsColumn bool          // a message without any column of the table is bad
+	hasColumn   bool          // the current message has a member for an unused column
 	scratch     []byte        // scratch space for unescaped strings
 	cells       int           // nested values in the current row; see maxCells
 
@@ -35,7 +37,11 @@ func newJSONDecoder(t Topic, columns []Column) *jsonDecoder {
 	if t.Known != nil && t.Described != nil {
 		described = t.Described.Fields()
 	}
-	return &jsonDecoder{jsonObject: newJSONObject("", 0, columns, t.Known, described), columns: columns, declared: t.Columns}
+	columns = withRules(t, columns)
+	d := &jsonDecoder{jsonObject: newJSONObject("", 0, columns, t.Known, described), columns: columns, declared: t.Columns}
+	hasPayload := (t.Columns != nil && t.Columns.NumFields() > 0) || (t.Known != nil && len(columns) > 0)
+	d.needsColumn = hasPayload && !t.Table && !t.Key // The key of a table's row is a column too.
+	return d
 }
 
 // UnknownFields implements UnknownFields.
@@ -58,9 +64,13 @@ func (d *jsonDecoder) Decode(_ context.Context, to *batch.Builder, m []byte) err
 		return errInvalidUTF8
 	}
 	d.message, d.cells, d.extras = d.message+1, 0, d.extras[:0]
+	d.hasColumn = false
 	found, err := d.object(to, m)
-	if found == 0 && err == nil && d.declared != nil && len(d.columns) > 0 {
+	if found == 0 && !d.hasColumn && err == nil && d.declared != nil && d.declared.NumFields() > 0 {
 		found, err = d.envelope(to, m)
+	}
+	if found == 0 && !d.hasColumn && err == nil && d.needsColumn {
+		return withoutColumns(m)
 	}
 	if err == nil && found < len(d.columns) {
 		err = d.appendMissing(to, 0)

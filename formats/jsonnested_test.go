@@ -28,7 +28,7 @@ var nestedMessages = []string{
 	`{"a":{"l":[{},]}}`,
 	`{"a":{"j":` + strings.Repeat("[", 400) + strings.Repeat("]", 400) + `}}`,
 	`{"a":{"l":[ ],"m":{ },"j":"1"}}`,
-	`{}`,
+	`{"a":null}`,
 }
 
 // encoded releases the rows, and returns them as messages.

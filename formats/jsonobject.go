@@ -39,6 +39,9 @@ type member struct {
 	alias     int    // the member whose name differs only in case, and whose column this one may fill; or 0
 	unknown   string // the path, if the source's schema lacks the member
 	resembles int    // with declared columns: the member that may be a misspelling of this one
+	isColumn  bool   // it belongs to a column of the table, though perhaps to an unused one
+	since     uint64 // the visit that first had it
+	reported  uint64 // the last visit that RemovedFields has reported as lacking it
 	seen      uint64 // the last visit that filled the column, or the last message with the unknown member
 }
 
@@ -112,6 +115,7 @@ func (d *jsonDecoder) appendMembers(to *batch.Builder, o *jsonObject, base int, 
 				return 0, at, inside(err, "."+v.Name)
 			}
 		} else {
+			d.hasColumn = d.hasColumn || f.isColumn
 			if f.alias > 0 {
 				o.aliased = append(o.aliased, aliased{k, at})
 			} else if f.unknown != "" && f.seen != d.message {
@@ -202,7 +206,8 @@ func (d *jsonDecoder) lookup(o *jsonObject, m []byte, at int) (k, end int) {
 		k, ok = o.index[string(name)]
 	}
 	if !ok {
-		f := member{column: -1}
+		f := member{column: -1, since: o.visit}
+		f.isColumn = o == d.jsonObject && (o.known[string(name)] || Topic{Columns: d.declared}.Knows(string(name)))
 		f.alias = 1 + slices.IndexFunc(o.fields, func(v jsonValue) bool {
 			return Reads(v.Field, text.UnsafeString(name))
 		})
@@ -210,6 +215,7 @@ func (d *jsonDecoder) lookup(o *jsonObject, m []byte, at int) (k, end int) {
 			// Input may have unboundedly many names. Once the cache is full, new names map to the
 			// sentinel.
 			if d.cached >= maxMembers && (f.alias == 0 || d.cached >= 2*maxMembers) {
+				d.hasColumn = d.hasColumn || f.isColumn
 				return 0, end
 			}
 			d.cached++

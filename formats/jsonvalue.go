@@ -41,7 +41,7 @@ func newJSONValue(path string, depth int, c Column, described arrow.DataType) js
 		}
 		fields := Columns(arrow.NewSchema(types.StructOf(t.Fields()...).Fields(), nil))
 		for i := range fields {
-			fields[i].Metadata = c.Metadata
+			fields[i].Metadata, fields[i].rules = c.Metadata, c.rules
 		}
 		v.object = newJSONObject(path+".", depth, fields, known, all)
 	} else if children := types.Children(c.Type); children != nil {
@@ -49,7 +49,7 @@ func newJSONValue(path string, depth int, c Column, described arrow.DataType) js
 		if described != nil {
 			described = types.Children(described)[last]
 		}
-		element := Column{arrow.Field{Type: children[last], Nullable: true, Metadata: c.Metadata}, last}
+		element := Column{arrow.Field{Type: children[last], Nullable: true, Metadata: c.Metadata}, last, c.rules}
 		v.element, v.width = new(newJSONValue(path+"[]", depth+1, element, described)), widthOf(element.Type)
 		if v.id == arrow.MAP {
 			v.width += 16 // the key, and its entry in the set of keys
@@ -219,6 +219,9 @@ func (d *jsonDecoder) anyValue(to *batch.Builder, v *jsonValue, col int, m []byt
 	}
 	if suits {
 		if parsed, ok := v.parse(text.UnsafeString(value)); ok {
+			if why := v.changedByInference(text.UnsafeString(value), first != '"'); why != "" {
+				return end, &valueError{problem: ": " + why}
+			}
 			to.Append(col, parsed)
 			return end, nil
 		}

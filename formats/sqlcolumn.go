@@ -14,9 +14,10 @@ import (
 
 // The field metadata of a column that is declared in SQL. Nested fields inherit it.
 const (
-	sqlKey    = "sabot.sql"
-	exactCase = "exact"
-	anyCase   = "any case"
+	sqlKey      = "sabot.sql"
+	exactCase   = "exact"
+	anyCase     = "any case"
+	inferredKey = "sabot.inferred"
 )
 
 // SQLColumn marks a declared column, so that it is read by the rules of SQL: a number is rounded to its
@@ -28,6 +29,41 @@ func SQLColumn(f arrow.Field, ignoreCase bool) arrow.Field {
 	}
 	f.Metadata = arrow.NewMetadata([]string{sqlKey}, []string{names})
 	return f
+}
+
+// InferredColumn is like SQLColumn, for a column whose type stems from a sample. A later value is then
+// bad if that type would change it, as an integer would change 01067.
+func InferredColumn(f arrow.Field, ignoreCase bool) arrow.Field {
+	names, _ := SQLColumn(f, ignoreCase).Metadata.GetValue(sqlKey)
+	f.Metadata = arrow.NewMetadata([]string{sqlKey, inferredKey}, []string{names, ""})
+	return f
+}
+
+// MayIgnoreCase reports for each column whether it may match other spellings. It may not if its name, or that
+// of one of its fields, differs from another one only in case.
+func MayIgnoreCase(columns []arrow.Field) []bool {
+	may, twins := make([]bool, len(columns)), caseTwins(columns)
+	for i, f := range columns {
+		may[i] = !twins[f.Name] && !types.Contains(f.Type, func(t arrow.DataType) bool {
+			s, ok := t.(*arrow.StructType)
+			return ok && len(caseTwins(s.Fields())) > 0
+		})
+	}
+	return may
+}
+
+// caseTwins returns the names that differ from another one only in case.
+func caseTwins(fields []arrow.Field) map[string]bool {
+	twins, first := map[string]bool{}, map[string]string{}
+	for _, f := range fields {
+		folded := strings.ToLower(strings.ToUpper(f.Name)) // some letters have two lower-case forms
+		if other, ok := first[folded]; !ok {
+			first[folded] = f.Name
+		} else if other != f.Name {
+			twins[f.Name], twins[other] = true, true
+		}
+	}
+	return twins
 }
 
 // IsSQL reports whether f has the mark of SQLColumn.
@@ -98,6 +134,9 @@ func ambiguity(a, b string) string {
 // parse is types.Parse for a column.
 func (c *Column) parse(s string) (v types.Value, ok bool) {
 	if v, ok = types.Parse(c.Type, s); ok {
+		if c.rules.zone != nil && types.HasZone(c.Type) {
+			v.Int = inZone(c.rules.zone, s, v.Int)
+		}
 		return v, true
 	}
 	if t, isDecimal := c.Type.(*arrow.Decimal128Type); isDecimal && IsSQL(c.Field) {

@@ -28,6 +28,9 @@ func AppendText(to *batch.Builder, c *Column, raw []byte) error {
 	v, ok := c.parse(text.UnsafeString(raw))
 	switch {
 	case ok:
+		if why := c.changedByInference(text.UnsafeString(raw), false); why != "" {
+			return BadValue(c.Name, "column %q: %s", c.Name, why)
+		}
 		to.Append(c.At, v)
 		return nil
 	case types.LayoutOf(c.Type) == types.Unknown:

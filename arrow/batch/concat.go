@@ -75,6 +75,10 @@ func (r *Rows) appendRows(o *Rows, n int) {
 			r.Signs = append(r.Signs, Inserts(n)...)
 		}
 	}
+	if o.Places != nil || r.Places != nil {
+		r.Places = append(r.Places, make([]*Place, len(r.Hashes)+n-len(r.Places))...)
+		copy(r.Places[len(r.Hashes):], o.Places)
+	}
 	r.Times, r.Hashes = append(r.Times, o.Times...), append(r.Hashes, o.Hashes...)
 	r.Positions = append(r.Positions, o.Positions...)
 	first, at := o.Keys.Offsets[0], int32(len(r.Keys.Bytes))

@@ -21,6 +21,9 @@ type Rows struct {
 	// equal positions, such as the elements of one list, arrive in order. It is nil unless an
 	// operator downstream breaks ties by position.
 	Positions []int64
+	// Places says where the rows that may be late come from, because an exchange drops the Origin. The
+	// elements of other rows are nil, and so is the slice in a batch without any such row.
+	Places []*Place
 
 	// The first exchange sets the keys and their hashes.
 	Hashes []uint64      // xxh3-64 of the encoded keys; nil before the first exchange
@@ -44,6 +47,12 @@ func (r *Rows) Take(idx []int32) Rows { return r.take(idx, nil) }
 func (r *Rows) take(idx []int32, m *arena) Rows {
 	out := Rows{Times: pick(r.Times, idx, m), Signs: pick(r.Signs, idx, m), Origin: r.Origin.take(idx)}
 	out.Positions = pick(r.Positions, idx, m)
+	if r.Places != nil { // An arena cannot hold pointers.
+		out.Places = make([]*Place, len(idx))
+		for k, i := range idx {
+			out.Places[k] = r.Places[i]
+		}
+	}
 	if r.Hashes != nil {
 		out.Hashes, out.Keys = pick(r.Hashes, idx, m), takeKeys(r.Keys, idx, m)
 	}
@@ -87,6 +96,13 @@ func (r *Rows) Reserve(n, keyBytes int) {
 
 // Inserts returns n signs of +1, for merging append-only rows with signed rows.
 func Inserts(n int) []int8 { return slices.Repeat([]int8{1}, n) }
+
+// Place locates one row in the input, for its dead letter.
+type Place struct {
+	Split  string `json:"split,omitzero"`
+	Row    *int64 `json:"row,omitzero"`    // from 0; nil for a replayed row
+	Letter []byte `json:"letter,omitzero"` // the dead letter that the row replays; may be nil
+}
 
 // Origin locates rows in the split from which they were read.
 type Origin struct {

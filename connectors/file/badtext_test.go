@@ -155,10 +155,11 @@ func TestJSONLBadRecords(t *testing.T) {
 			[]badRecord{{"line 2", `{"a":`, "not valid JSON"}, {"line 3", "x", "not valid JSON"},
 				{"line 4", `{"a":2}}`, "not valid JSON"}, {"line 5", `{'a':3}`, "not valid JSON"},
 				{"line 7", `{"a":5`, "not valid JSON"}}},
-		{"not an object", "[1]\n1\nnull\n\"x\"\ntrue\n{}\n", declared, []string{"(null)|(null)|(null)"},
+		{"not an object", "[1]\n1\nnull\n\"x\"\ntrue\n{}\n", declared, nil,
 			[]badRecord{{"line 1", "[1]", "not a JSON object, but an array"},
 				{"line 2", "1", "not a JSON object"}, {"line 3", "null", "not a JSON object"},
-				{"line 4", `"x"`, "not a JSON object"}, {"line 5", "true", "not a JSON object"}}},
+				{"line 4", `"x"`, "not a JSON object"}, {"line 5", "true", "not a JSON object"},
+				{"line 6", "{}", "none of the table's columns"}}},
 		{"clashes", `{"a":"1"}` + "\n" + `{"a":1.5}` + "\n" + `{"a":1e2}` + "\n" + `{"a":true}` + "\n" + `{"b":0}` +
 			"\n" + `{"b":"true"}` + "\n" + `{"at":1}` + "\n" +
 			`{"a":[1]}` + "\n" + `{"a":{}}` + "\n" + `{"at":"noon"}` + "\n", declared, nil,
@@ -173,7 +174,7 @@ func TestJSONLBadRecords(t *testing.T) {
 			[]badRecord{{"line 1", "{\"a\":1,\"x\":\"\xff\"}", "valid UTF-8"}}},
 		{"null where the struct has none", `{"id":null}` + "\n{}\n" + `{"id":1}` + "\n", file.Source{Like: likeRow{}},
 			[]string{"1|(null)|(null)"},
-			[]badRecord{{"line 1", `{"id":null}`, `column "id" is null`}, {"line 2", "{}", `column "id" is null`}}},
+			[]badRecord{{"line 1", `{"id":null}`, `column "id" is null`}, {"line 2", "{}", "none of the table's columns"}}},
 		{"a raw tab in a string is taken", "{\"a\":1,\"x\":\"\t\"}\n", declared, []string{"1|(null)|(null)"}, nil},
 	} {
 		t.Run(c.name, func(t *testing.T) {

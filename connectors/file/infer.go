@@ -36,6 +36,7 @@ type textFile struct {
 	size   int64
 	names  []string // columns of a CSV file
 	rows   place    // start of the first row
+	header []byte   // as in header.line
 	// forward is set for compressed files, pipes and JSON documents, which are read from the start.
 	forward bool
 	growing bool // its header may be incomplete
@@ -98,6 +99,15 @@ func (s Source) infer(ctx context.Context, req connectors.DescribeRequest, files
 			"declare the table's columns, with only those that the job needs",
 			first.path, infer.MaxColumns, fields[n-1].Name)
 	}
+	if first := files[0]; first.format == CSV {
+		if err := s.checkIsHeader(first.path, first.names, fields); err != nil {
+			return nil, err
+		}
+	}
+	if empty := columns.Empty(); empty != nil && req.Warn != nil && !s.isQueried {
+		req.Warn(fmt.Sprintf("the sample has no values in %q, so later values are read as text: declare their types, as in "+
+			"CREATE TABLE t (*, %s bigint)", empty, empty[0]))
+	}
 	return arrow.NewSchema(fields, nil), nil
 }
 
@@ -114,7 +124,7 @@ func (s Source) inspectHeader(ctx context.Context, f *textFile) error {
 		if err := s.readHeader(in, &h); err != nil {
 			return err
 		}
-		f.names, f.rows = h.names, h.rows.place
+		f.names, f.rows, f.header = h.names, h.rows.place, h.line
 	}
 	// Records can be found from the middle of a file only if they are lines.
 	if in.documents != nil && f.size > sampleRangeBytes {
@@ -210,6 +220,9 @@ func (s Source) inferRange(ctx context.Context, p sampleRange) (*infer.Sample, e
 			return nil, err
 		}
 		if err != nil || len(rec) == 0 || !utf8.Valid(rec) {
+			continue
+		}
+		if isFraming, err := s.isFraming(rec, &header{names: p.names, line: p.header}); comma != 0 && (isFraming || err != nil) {
 			continue
 		}
 		if s.observe != nil {

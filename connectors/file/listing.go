@@ -41,12 +41,13 @@ type filePattern struct {
 	bucket  *bucketCall // nil for local files
 	// isLast, if set, is called with every object, selected or not, and ends the listing after it.
 	isLast  func(path string) bool
+	own     ownFiles
 	unknown *unknownFiles // counts the files that have no known format; may be nil
 }
 
 // pattern returns the pattern for the source's URL. A folder includes all its subfolders.
 func (s Source) pattern() filePattern {
-	w := filePattern{pattern: strings.TrimPrefix(s.URL, "file://"), format: s.Format, bucket: s.bucket}
+	w := filePattern{pattern: strings.TrimPrefix(s.URL, "file://"), format: s.Format, bucket: s.bucket, own: s.own}
 	if !remote(s.URL) {
 		if st, err := os.Stat(w.pattern); err == nil && st.IsDir() {
 			w.pattern, w.folder = filepath.Join(escapeGlobs(w.pattern), "**", "*"), true
@@ -73,15 +74,18 @@ func escapeGlobs(path string) string {
 	return strings.NewReplacer("*", `\*`, "?", `\?`, "[", `\[`, "]", `\]`, "{", `\{`, "}", `\}`).Replace(path)
 }
 
-// ignores reports whether a path is a sink's owner record, or a file of unknown format in a folder.
-func (w filePattern) ignores(path string) bool { return isOwnerRecord(path) || w.lacksFormat(path) }
+// ignores reports whether a path is a sink's owner record, a file of the job itself, or a file of unknown format in
+// a folder.
+func (w filePattern) ignores(path string) bool {
+	return isOwnerRecord(path) || w.own.has(path) || w.lacksFormat(path)
+}
 
 func (w filePattern) lacksFormat(path string) bool {
 	if !w.folder || w.format != "" || isOwnerRecord(path) {
 		return false
 	}
 	_, err := formatOf(path, "")
-	return err != nil
+	return err != nil && !w.own.has(path)
 }
 
 // hidden reports whether wildcards skip a file or folder, such as _SUCCESS or _temporary. A pattern
@@ -158,7 +162,7 @@ func (w filePattern) objects(ctx context.Context, from string, yield func(listed
 			if !yield(listedFile{path, o.Modified, stamp}) {
 				return errStopped
 			}
-		} else if w.matches(pattern, o.Key) && w.lacksFormat(o.Key) {
+		} else if w.matches(pattern, o.Key) && w.lacksFormat(o.Key) && !w.own.has(path) {
 			w.unknown.add(path, o.Size)
 		}
 		if w.isLast != nil && w.isLast(path) {
@@ -177,7 +181,7 @@ func literalPrefix(pattern string) string {
 
 // selects reports whether the source reads a key. pattern is the part of the URL after the bucket.
 func (w filePattern) selects(pattern, key string) bool {
-	return w.matches(pattern, key) && !w.ignores(key)
+	return w.matches(pattern, key) && !w.ignores(key) && !w.own.has(w.bucket.base+"/"+key)
 }
 
 // matches is like selects, but ignores the format.

@@ -48,7 +48,7 @@ func (s Source) decode(v option.Value) connectors.Source {
 			// Additional spellings of null.
 			"null": &s.CSV.Null,
 			// Whether the first line has the names of the columns. Defaults to true.
-			"header": func(v option.Value) { s.CSV.NoHeader = !v.Bool() },
+			"header": func(v option.Value) { s.CSV.Header, s.CSV.NoHeader = v.Bool(), !v.Bool() },
 		},
 	})
 	if s.URL == "" {

@@ -185,7 +185,7 @@ func (s Sink) SetOwners(ctx context.Context, owners []connectors.Owner, version 
 // outputName matches job-run-sink-range-number.format. Job and sink names may contain hyphens, so
 // the eight hex digits of the run serve as the delimiter.
 var outputName = regexp.MustCompile(
-	`^(.+)-([0-9a-f]{8})-(.+)-[^-/]+-[0-9]{8,}(?:_[0-9]+)?\.(?:parquet|arrow|csv|jsonl)$`)
+	`^(.+)-([0-9a-f]{8})-(.+)-[^-/]+-[0-9]{8,}(?:_[0-9]+)?\.(?:parquet|arrow|avro|csv|jsonl)$`)
 
 // Published implements connectors.OwnedSink. It lists the whole folder, because earlier runs may
 // have used another format or partitioning.

@@ -18,7 +18,12 @@ func (s Source) Redecode(ctx context.Context, req connectors.OpenRequest) (
 	if _, err := s.partitionsOf(path, req.Schema, 1); err != nil {
 		return nil, err
 	}
-	all := formats.Columns(formats.Marked(req.Schema, s.Schema))
+	s = s.forReading(req)
+	table, err := s.tableColumns()
+	if err != nil {
+		return nil, err
+	}
+	all := formats.Columns(formats.Marked(req.Schema, table))
 	stored := slices.DeleteFunc(slices.Clone(all), func(c formats.Column) bool { return s.isVirtual(c.Name) })
 	decoders := map[string]formats.Decoder{} // by context, since a file may have been replaced
 	return func(to *batch.Builder, raw, saved []byte) (err error) {
@@ -72,6 +77,8 @@ func (s Source) decoderOf(ctx context.Context, req connectors.OpenRequest, path 
 	case f == Avro && s.Avro != nil:
 		return s.Avro.NewDecoder(ctx, saved, avroTopic(declared, req), columns)
 	case f.isJSON() && (known || s.Records == ""):
+		topic.TimeZone = s.timeZone
+		topic.Columns, _ = s.tableColumns() // the declaration is valid
 		return formats.JSON{}.NewDecoder(ctx, topic, columns)
 	case f == Lines && known:
 		return formats.Lines{}.NewDecoder(ctx, topic, columns)

@@ -1,6 +1,7 @@
 package file
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -14,6 +15,7 @@ import (
 	"github.com/apache/arrow-go/v18/arrow"
 	"github.com/apache/arrow-go/v18/arrow/array"
 
+	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/connectors/internal/conform"
 	"github.com/sabot-stream/sabot/formats"
@@ -201,9 +203,32 @@ func (s Sink) put(
 ) error {
 	_, err := objstore.PutPiecesIf(ctx, b, folder+s.fileName(id), body, objstore.Absent)
 	if errors.Is(err, objstore.ErrPrecondition) {
-		return nil
+		return s.checkIsRetry(ctx, b, id, folder+s.fileName(id), body)
 	}
 	return err
+}
+
+// checkIsRetry fails unless the file that has an output's name stems from an earlier attempt to publish it. A job
+// whose bucket was restored from a copy uses the numbers of its outputs again, for other rows.
+//
+// Neither sign suffices alone: clocks differ, and another version may encode the same rows differently.
+func (s Sink) checkIsRetry(ctx context.Context, b objstore.Bucket, id connectors.OutputID, key string,
+	body objstore.Pieces) error {
+	for o, err := range b.List(ctx, key) {
+		if err != nil {
+			return err
+		}
+		if o.Key != key || !o.Modified.Before(id.Opened) {
+			continue
+		}
+		stored, _, err := b.Get(ctx, key)
+		if err != nil || bytes.Equal(stored, bytes.Join(body, nil)) {
+			return err
+		}
+		return sabot.Permanent(fmt.Errorf("%s already has the file %s with other rows, as if the job's bucket had been "+
+			"restored from a copy: put back the newer bucket, or move that file away to keep both", s.URL, key))
+	}
+	return nil
 }
 
 // publishPartitioned publishes an output as one file per partition.

@@ -13,6 +13,7 @@ import (
 
 	"github.com/sabot-stream/sabot"
 	"github.com/sabot-stream/sabot/arrow/batch"
+	"github.com/sabot-stream/sabot/arrow/calendar"
 	"github.com/sabot-stream/sabot/arrow/structs"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/connectors"
@@ -56,6 +57,8 @@ type Source struct {
 
 	known     []string            // all columns of the run if they were inferred; set by Open
 	described *arrow.Schema       // their types
+	timeZone  string              // as in connectors.OpenRequest; set by Open
+	own       ownFiles            // set by Describe and Discover
 	observe   func(record []byte) // takes the sampled records in place of type inference
 	bucket    *bucketCall         // set by connect
 	part      part                // of the file that is read; set by Open
@@ -66,6 +69,7 @@ type Source struct {
 type CSVOptions struct {
 	Comma    rune     // field separator; defaults to ','
 	NoHeader bool     // the first line is data; names come from the schema, or are column_1, ...
+	Header   bool     // the first line is a header even if it looks like a row, as with a column for each year
 	Null     []string // values read as null, in addition to the empty field
 }
 
@@ -109,6 +113,7 @@ func (s Source) Describe(ctx context.Context, req connectors.DescribeRequest) (
 	if req.Known != nil {
 		req.Known = new(*req.Known)
 	}
+	s.own = ownFilesOf(req.Env)
 	parts := newDivider(req.Known, req.MayDivide, req.Twins)
 	err = s.connected(ctx, nil, func(s Source) (err error) {
 		if schema, splits, err = s.describe(ctx, req); err == nil {
@@ -216,6 +221,18 @@ func (s Source) declared() (*arrow.Schema, error) {
 	return s.withoutVirtual(all), cmp.Or(err, metadataColumns.Check(all))
 }
 
+// tableColumns is like declared, but returns the inferred columns once there are any.
+func (s Source) tableColumns() (*arrow.Schema, error) {
+	if declared, err := s.declared(); declared != nil || err != nil || s.described == nil {
+		return declared, err
+	}
+	fields := s.withoutVirtual(s.described).Fields()
+	for i, ignoresCase := range formats.MayIgnoreCase(fields) {
+		fields[i] = formats.InferredColumn(fields[i], ignoresCase)
+	}
+	return arrow.NewSchema(fields, nil), nil
+}
+
 // declaration returns all columns that Schema or Like sets, or nil.
 func (s Source) declaration() (*arrow.Schema, error) {
 	if s.Schema != nil {
@@ -293,16 +310,23 @@ func duplicate(s *arrow.Schema) string {
 	return ""
 }
 
-// Open implements connectors.Source.
-func (s Source) Open(ctx context.Context, req connectors.OpenRequest) (connectors.Reader, error) {
-	if req.MaxRows <= 0 {
-		req.MaxRows = defaultRows
-	}
+// forReading returns the source with the parts of a request that its decoders need.
+func (s Source) forReading(req connectors.OpenRequest) Source {
+	s.timeZone = req.TimeZone
 	if s.Schema == nil && s.Like == nil { // with a declared schema, extra fields are not reported
 		s.known, s.described = req.Columns, req.Described
 	} else if s.Debezium {
 		s.described = req.Described
 	}
+	return s
+}
+
+// Open implements connectors.Source.
+func (s Source) Open(ctx context.Context, req connectors.OpenRequest) (connectors.Reader, error) {
+	if req.MaxRows <= 0 {
+		req.MaxRows = defaultRows
+	}
+	s = s.forReading(req)
 	if strings.HasPrefix(req.Split.Version, streamVersion) {
 		return s.openStream(req)
 	}
@@ -398,15 +422,32 @@ func (s Source) openFile(
 	if changed != nil && !(text && errors.Is(changed, errTouched)) {
 		return nil, changedError(path, was, changed)
 	}
+	if text {
+		return s.openTextFile(ctx, req, path, in, schema, was, at, changed != nil)
+	}
+	local, err := s.localTimes(path, f, in, schema)
+	if err != nil {
+		return nil, err
+	}
+	if local == nil {
+		return s.openBinaryFile(req, path, f, in, schema, at)
+	}
+	req.Predicate, req.Excludes, req.TimeColumn = nil, nil, "" // They would compare instants with local times.
+	r, err := s.openBinaryFile(req, path, f, in, schema, at)
+	zone, _ := calendar.SQLZone(calendar.SettingZone(s.timeZone)) // SET has checked it
+	return zonedReader{r, zone, local}, err
+}
+
+// openBinaryFile is openFile for the formats that store their schema.
+func (s Source) openBinaryFile(req connectors.OpenRequest, path string, f Format, in input, schema *arrow.Schema,
+	at connectors.Position) (connectors.Reader, error) {
 	switch f {
 	case Parquet:
 		return openParquet(path, s.part, in, formats.Marked(schema, s.Schema), s.checkedColumns(req), req, at)
 	case Avro:
 		return s.openAvro(path, in, schema, req, at)
-	case Arrow:
-		return openArrow(path, in, formats.Marked(schema, s.Schema), s.checkedColumns(req), req, at)
 	}
-	return s.openTextFile(ctx, req, path, in, schema, was, at, changed != nil)
+	return openArrow(path, in, formats.Marked(schema, s.Schema), s.checkedColumns(req), req, at)
 }
 
 // openTextFile is openFile for CSV and JSON lines. A touched file may differ from its version.

@@ -12,7 +12,6 @@ import (
 	"github.com/apache/arrow-go/v18/arrow/array"
 
 	"github.com/sabot-stream/sabot/arrow/batch"
-	"github.com/sabot-stream/sabot/arrow/text"
 	"github.com/sabot-stream/sabot/arrow/vector"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/formats"
@@ -34,6 +33,8 @@ type textReader struct {
 	blank        bool            // an empty line is a row, as in single-column CSV
 	decode       formats.Decoder // nil until reading has begun
 	saved        []byte          // the encoded textContext; nil until a record is bad
+	absent       []string        // inferred columns in use that the CSV header lacks
+	records      int64           // since the reader began, or last reported absent columns
 	extraColumns []string        // CSV columns that are not in the source's schema
 }
 
@@ -46,6 +47,7 @@ type textContext struct {
 type header struct {
 	names []string // nil: not read yet
 	rows  cursor   // start of the first row
+	line  []byte   // as it is in the file; nil if the file has no header
 }
 
 func (s Source) newTextReader(path string, t textStream, f Format, schema *arrow.Schema, req connectors.OpenRequest,
@@ -85,18 +87,24 @@ func (r *textReader) begin(ctx context.Context) error {
 		r.from = nil
 	}
 	topic := formats.Topic{Known: r.source.known, Described: r.source.described}
-	all := formats.Columns(formats.Marked(r.schema, r.source.Schema))
 	var err error
 	if r.source.Debezium {
+		all := formats.Columns(formats.Marked(r.schema, r.source.Schema))
 		r.decode, err = r.source.changes().NewDecoder(ctx, topic, all)
 		return err
 	}
+	table, err := r.source.tableColumns()
+	if err != nil {
+		return err
+	}
+	all := formats.Columns(formats.Marked(r.schema, table))
 	if r.in.format == Lines {
 		r.blank = true
 		r.decode, err = formats.Lines{}.NewDecoder(ctx, topic, all)
 		return err
 	}
 	if r.in.comma == 0 {
+		topic.Columns, topic.TimeZone = table, r.source.timeZone
 		r.decode, err = formats.JSON{}.NewDecoder(ctx, topic, all)
 		return err
 	}
@@ -108,6 +116,11 @@ func (r *textReader) begin(ctx context.Context) error {
 	}
 	if len(r.extraColumns) == len(names) && len(r.source.known) > 0 { // every row would consist of nulls
 		return invalidf("read %s: its header has none of the source's columns", r.in.path)
+	}
+	for _, c := range all {
+		if r.source.known != nil && c.Name != dummyColumn && !slices.Contains(names, c.Name) {
+			r.absent = append(r.absent, c.Name)
+		}
 	}
 	r.blank = len(names) == 1 && r.schema.Field(0).Nullable
 	r.decode, err = r.source.newCSVDecoder(ctx, r.in.path, names, all)
@@ -128,6 +141,7 @@ func (r *textReader) Read(ctx context.Context) (connectors.Chunk, error) {
 	// Bad records count toward the chunk size, because they use memory too.
 	from := r.in.position().offset
 	read, raw := 0, 0 // number of records; bytes of bad records
+	isAtEnd := false
 	for ; read < r.pace.Limit(r.maxRows) && r.build.StringBytes()+raw < batch.MaxBytes; read++ {
 		if r.in.documents != nil && r.speculate(ctx) {
 			continue
@@ -138,6 +152,7 @@ func (r *textReader) Read(ctx context.Context) (connectors.Chunk, error) {
 			if read == 0 && r.in.position().offset == from {
 				return c, ignoreNotYet(err)
 			}
+			isAtEnd = errors.Is(err, io.EOF)
 			break
 		}
 		if err != nil && formats.AsBad(err) == nil {
@@ -147,7 +162,15 @@ func (r *textReader) Read(ctx context.Context) (connectors.Chunk, error) {
 			continue
 		}
 		n, whole := r.build.Len(), err == nil
-		if whole {
+		if whole && r.in.comma != 0 {
+			var isFraming bool
+			if isFraming, err = r.source.isFraming(rec, r.columns); isFraming {
+				continue
+			} else if err != nil && formats.AsBad(err) == nil {
+				return c, invalidf("read %s: line %d %v", r.in.path, line, err)
+			}
+		}
+		if err == nil {
 			err = r.decode.Decode(ctx, r.build, rec)
 		}
 		if errors.As(err, new(*connectors.ChangeError)) {
@@ -165,6 +188,9 @@ func (r *textReader) Read(ctx context.Context) (connectors.Chunk, error) {
 	c.After = connectors.Position(r.in.position().String())
 	c.Done = r.in.progress()
 	c.Unknown = r.unknown(int64(read))
+	if r.records += int64(r.build.Len()); isAtEnd || c.Done == 1 {
+		c.Removed = r.absentColumns()
+	}
 	if n := r.build.Len(); n > 0 {
 		if d, ok := r.decode.(*debezium.Decoder); ok {
 			c.Changes = d.TakeChanges(n)
@@ -206,6 +232,24 @@ func (r *textReader) unknown(records int64) map[string]int64 {
 	return found
 }
 
+// absentColumns returns connectors.Chunk.Removed at the end of a file.
+func (r *textReader) absentColumns() map[string]int64 {
+	records := r.records
+	r.records = 0
+	if d, ok := r.decode.(formats.AbsentFields); ok && records > 0 && r.schema.Field(0).Name != dummyColumn {
+		return d.AbsentFields()
+	}
+	// The files of one table may differ in their columns, so only a column in place of another is suspicious.
+	if r.absent == nil || records == 0 || len(r.extraColumns) == 0 {
+		return nil
+	}
+	counts := map[string]int64{}
+	for _, name := range r.absent {
+		counts[formats.DescribeAbsent(name, r.columns.names)] = records
+	}
+	return counts
+}
+
 // ignoreNotYet drops errNotYet, which a Reader must report as an empty chunk.
 func ignoreNotYet(err error) error {
 	if errors.Is(err, errNotYet) {
@@ -218,81 +262,6 @@ func ignoreNotYet(err error) error {
 func (r *textReader) Close() error {
 	r.build, r.decode = nil, nil // the engine may retain a closed reader
 	return r.in.close()
-}
-
-// readHeader reads the column names of a CSV file. Afterwards, in is at the first row.
-func (s Source) readHeader(in *recordScanner, h *header) error {
-	if err := s.csvFormat().Validate(); err != nil {
-		return fmt.Errorf("read %s: %w", in.path, err)
-	}
-	declared, err := s.declared()
-	if err != nil {
-		return err
-	}
-	// The first record may have to be reread: with NoHeader it is data, and a pipe may have
-	// delivered only part of it.
-	begin := in.here()
-	in.keep = true
-	var rec []byte
-	for len(rec) == 0 && err == nil { // skip empty lines
-		rec, _, err = in.next()
-	}
-	in.keep = false
-	if errors.Is(err, errNotYet) {
-		in.rewind(begin)
-	}
-	if errors.Is(err, io.EOF) && s.CSV.NoHeader && declared != nil {
-		h.names, h.rows = columnNames(declared), begin
-		in.rewind(begin)
-		return nil
-	}
-	if errors.Is(err, io.EOF) {
-		return invalidf("read %s: the file is empty and has no header", in.path)
-	}
-	if errors.Is(err, errTooLong) {
-		return invalidf("read the header of %s: %w", in.path, err)
-	}
-	if err != nil {
-		return err
-	}
-	fields, err := text.SplitCSV(rec, s.comma(), nil)
-	if err != nil {
-		return invalidf("read the header of %s: %w", in.path, err)
-	}
-	// Name the columns: by the header, by the declared columns in their order, or by number.
-	var names []string
-	for i, f := range fields {
-		switch {
-		case !s.CSV.NoHeader:
-			names = append(names, string(f.Text))
-		case declared != nil && i < declared.NumFields():
-			names = append(names, declared.Field(i).Name)
-		default:
-			names = append(names, fmt.Sprintf("column_%d", i+1))
-		}
-	}
-	if s.CSV.NoHeader {
-		in.rewind(begin)
-	}
-	if err := s.respell(in.path, names); err != nil {
-		return err
-	}
-	h.names, h.rows = names, in.here()
-	return nil
-}
-
-// respell replaces the names of a file's columns with the declared names that match them.
-func (s Source) respell(path string, names []string) error {
-	for i := 0; s.Schema != nil && i < s.Schema.NumFields(); i++ {
-		f := s.Schema.Field(i)
-		at, err := formats.Match(f.Name, formats.IgnoresCase(f), len(names), func(i int) string { return names[i] })
-		if err != nil {
-			return invalidf("read %s: %v", path, err)
-		} else if at >= 0 {
-			names[at] = f.Name
-		}
-	}
-	return nil
 }
 
 func stringColumns(names []string) *arrow.Schema {
@@ -337,7 +306,7 @@ func (s Source) newCSVDecoder(ctx context.Context, path string, header []string,
 		}
 		return rejectingDecoder{&formats.Bad{Reason: "the file's " + lacks, Column: c.Name}}, nil
 	}
-	return s.csvFormat().NewDecoder(ctx, formats.Topic{Columns: stringColumns(header)}, columns)
+	return s.csvFormat().NewDecoder(ctx, formats.Topic{Columns: stringColumns(header), TimeZone: s.timeZone}, columns)
 }
 
 // rejectingDecoder rejects every record for the same reason.

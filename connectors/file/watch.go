@@ -42,6 +42,7 @@ const (
 
 // Discover implements connectors.Discoverer.
 func (s Source) Discover(ctx context.Context, env connectors.DiscoverRequest) (found connectors.Discovery, err error) {
+	s.own = ownFilesOf(env.Env)
 	parts := newDivider(&env.Known, env.MayDivide, env.Twins)
 	err = s.connected(ctx, env.SharedClient, func(s Source) (err error) {
 		if found, err = s.discover(ctx, env); err == nil {

@@ -47,8 +47,12 @@ func decodeSource(v option.Value) connectors.Source {
 		// Where a new run begins: earliest (the default), latest, an RFC 3339 time, or offsets by
 		// partition, such as `start."0" = 1200, start."1" = 1180`.
 		"start": func(v option.Value) { s.Start = decodeStart(v) },
-		// Whether a record without a value is a row of nulls, or is skipped.
-		"tombstones": func(v option.Value) { s.SkipTombstones = v.OneOf("rows", "skip") == "skip" },
+		// Whether a record without a value is a row of nulls, or is skipped. By default, it is a row only if the
+		// table declares the column _key.
+		"tombstones": func(v option.Value) {
+			s.SkipTombstones = v.OneOf("rows", "skip") == "skip"
+			s.KeepTombstones = !s.SkipTombstones
+		},
 		// With read_uncommitted, the source also reads open and aborted transactions.
 		"isolation": func(v option.Value) {
 			s.Uncommitted = v.OneOf("read_committed", "read_uncommitted") == "read_uncommitted"

@@ -31,9 +31,10 @@ type publisher struct {
 	topic   string // for which the groups store their offsets
 	topicID [16]byte
 	// topics are all that a transaction may write to, and identity is theirs when the publisher opened.
-	topics   []string
-	identity connectors.Identity
-	last     int64 // number of the last published output; -1 if there is none
+	topics     []string
+	identity   connectors.Identity
+	last       int64 // number of the last published output; -1 if there is none
+	lastOpened int64 // its OutputID.Opened in microseconds; not positive if that is unknown
 	// keyDigest is stored with the number. The sink of a mirror sets it; see Sink.admit.
 	keyDigest string
 	// lastMayBeStale means that outputs after last must be searched for in the topic.
@@ -153,7 +154,10 @@ func (p *publisher) readLast(ctx context.Context) error {
 	err := retry(ctx, func() (err error) {
 		var metadata *string
 		if p.last, metadata, err = p.readOffset(ctx, p.group); metadata != nil {
-			_, p.keyDigest, _ = strings.Cut(*metadata, keyDigestPrefix)
+			var rest string
+			rest, p.keyDigest, _ = strings.Cut(*metadata, keyDigestPrefix)
+			_, opened, _ := strings.Cut(rest, openedPrefix)
+			p.lastOpened, _ = strconv.ParseInt(opened, 10, 64) // 0 if it is missing
 		}
 		return err
 	}, kerr.UnstableOffsetCommit)
@@ -163,8 +167,27 @@ func (p *publisher) readLast(ctx context.Context) error {
 	return nil
 }
 
-// keyDigestPrefix precedes publisher.keyDigest in the metadata of an offset.
-const keyDigestPrefix = ", key "
+// These precede publisher.lastOpened and publisher.keyDigest in the metadata of an offset.
+const (
+	openedPrefix    = ", opened "
+	keyDigestPrefix = ", key "
+)
+
+// maxClockSkew is twice the error that a job tolerates in the clock of a worker.
+const maxClockSkew = 2 * time.Minute
+
+// checkIsPublished fails if the topic's last output has the number of an output, or a higher one, but cannot stem from
+// the same history. A job whose bucket was restored from a copy uses the numbers of its outputs again, for other rows.
+func (p *publisher) checkIsPublished(id connectors.OutputID) error {
+	lead := id.Opened.Sub(time.UnixMicro(p.lastOpened))
+	// A later output may have been opened by another worker, whose clock is behind.
+	isForeign := lead > maxClockSkew || (int64(id.Number) == p.last && lead != 0)
+	if p.lastOpened <= 0 || id.Opened.IsZero() || !isForeign {
+		return nil
+	}
+	return sabot.Permanent(fmt.Errorf("it has the rows of checkpoint %d, which the job has not written, as if its bucket "+
+		"had been restored from a copy: put back the newer bucket, or start over with --fresh", p.last))
+}
 
 // readOffset returns the committed offset of a group, or -1, and its metadata.
 func (p *publisher) readOffset(ctx context.Context, group string) (offset int64, metadata *string, err error) {
@@ -212,7 +235,7 @@ func (p *publisher) readOffset(ctx context.Context, group string) (offset int64,
 func (p *publisher) publish(ctx context.Context, out connectors.Output, produce func(func(*kgo.Record)) error) error {
 	number := int64(out.ID.Number)
 	if number <= p.last && (p.test == nil || !p.test.ignoreNumber) {
-		return nil
+		return p.checkIsPublished(out.ID)
 	}
 	if p.needsSearch(out.ID) {
 		if there, err := p.search(ctx, out); there || err != nil {
@@ -231,7 +254,7 @@ func (p *publisher) publish(ctx context.Context, out connectors.Output, produce 
 	if err != nil {
 		return err
 	}
-	if err := p.writeNumber(ctx, number); err != nil {
+	if err := p.writeNumber(ctx, number, out.ID.Opened); err != nil {
 		return fmt.Errorf("add the output's number to the transaction: %w", err)
 	}
 	if err := p.checkFence(ctx, out); err != nil { // must follow writeNumber; see Sink.Fence
@@ -252,7 +275,7 @@ func (p *publisher) publish(ctx context.Context, out connectors.Output, produce 
 	if err := p.client.EndTransaction(ctx, kgo.TryCommit); err != nil {
 		return fmt.Errorf("commit the transaction: %w", err)
 	}
-	p.last, p.lastMayBeStale = number, false
+	p.last, p.lastOpened, p.lastMayBeStale = number, out.ID.Opened.UnixMicro(), false
 	return p.test.at(afterCommit)
 }
 
@@ -321,7 +344,7 @@ func produceError(r *kgo.Record, err error) error {
 }
 
 // writeNumber adds the output's number to the open transaction, as the offset of the range's group.
-func (p *publisher) writeNumber(ctx context.Context, number int64) error {
+func (p *publisher) writeNumber(ctx context.Context, number int64, opened time.Time) error {
 	producer, epoch, err := p.client.ProducerID(ctx)
 	if err != nil {
 		return err
@@ -336,6 +359,9 @@ func (p *publisher) writeNumber(ctx context.Context, number int64) error {
 	part := kmsg.NewTxnOffsetCommitRequestTopicPartition()
 	part.Partition, part.Offset, part.LeaderEpoch = 0, number, -1
 	part.Metadata = kmsg.StringPtr("output " + strconv.FormatInt(number, 10))
+	if !opened.IsZero() {
+		*part.Metadata += openedPrefix + strconv.FormatInt(opened.UnixMicro(), 10)
+	}
 	if p.keyDigest != "" {
 		*part.Metadata += keyDigestPrefix + p.keyDigest
 	}

@@ -63,7 +63,8 @@ type Source struct {
 
 	Start          Start         // where a new run begins; the zero value is Earliest
 	Uncommitted    bool          // also read open and aborted transactions
-	SkipTombstones bool          // by default, a tombstone is a row of nulls
+	SkipTombstones bool          // ignore records without a value even if KeyColumn is declared
+	KeepTombstones bool          // read them as rows of nulls even if it is not
 	Group          string        // consumer group for lag monitoring; defaults to sabot-JOB-INSTANCE
 	DiscoverEvery  time.Duration // interval for finding new partitions and topics; defaults to 30 s
 }
@@ -382,7 +383,7 @@ func (s Source) Open(ctx context.Context, req connectors.OpenRequest) (connector
 		decompress: newDecompressor(req.RowLimit),
 		maxRows:    cmp.Or(req.MaxRows, defaultRows),
 		pace:       req.Pace,
-		skipNull:   s.SkipTombstones,
+		skipNull:   s.skipsTombstones(),
 		epoch:      at.epoch,
 		taken:      at.taken,
 		last:       at.last,
@@ -432,7 +433,17 @@ func (s Source) Open(ctx context.Context, req connectors.OpenRequest) (connector
 func (s Source) messages(req connectors.OpenRequest, topic string) formats.Topic {
 	declared, _ := messaging.Declared(s.Schema, s.Like) // Describe has validated it
 	value, _ := metadataColumns.Split(declared)
-	return formats.Topic{Name: topic, Columns: value, Known: req.Columns, Described: req.Described}
+	return formats.Topic{Name: topic, Columns: value, Known: req.Columns, Described: req.Described, TimeZone: req.TimeZone}
+}
+
+// skipsTombstones reports whether the source ignores records without a value. Without its key, a tombstone would be
+// a row of nulls that says nothing.
+func (s Source) skipsTombstones() bool {
+	if s.SkipTombstones || s.KeepTombstones || s.readsChanges() {
+		return s.SkipTombstones
+	}
+	declared, _ := messaging.Declared(s.Schema, s.Like) // Describe has validated it
+	return declared == nil || !declared.HasField(KeyColumn)
 }
 
 // Redecode implements connectors.Redecoder.
@@ -444,7 +455,7 @@ func (s Source) Redecode(ctx context.Context, req connectors.OpenRequest) (
 	}
 	d, err := newDecoder(ctx, s, s.messages(req, topic), number, req.Schema)
 	return messaging.Redecode(s.framing().NewUnpacker(), func(to *batch.Builder, value []byte, m recordMetadata) error {
-		if value == nil && s.SkipTombstones {
+		if value == nil && s.skipsTombstones() {
 			return nil
 		}
 		return d.append(ctx, to, &record{offset: m.Offset, ms: m.Millis, key: m.Key, value: value,

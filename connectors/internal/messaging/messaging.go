@@ -102,7 +102,7 @@ func (in Input) NewDecoder(ctx context.Context, req connectors.OpenRequest, sche
 			columns = append(columns, c)
 		}
 	}
-	t.Known = req.Columns
+	t.Known, t.TimeZone = req.Columns, req.TimeZone
 	d, err = in.Format.NewDecoder(ctx, t, columns)
 	return d, toFill, err
 }

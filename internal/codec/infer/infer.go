@@ -15,6 +15,7 @@ import (
 
 	"github.com/sabot-stream/sabot/arrow/text"
 	"github.com/sabot-stream/sabot/arrow/types"
+	"github.com/sabot-stream/sabot/internal/codec/infer/exact"
 	"github.com/sabot-stream/sabot/internal/expr/jsontext"
 )
 
@@ -42,7 +43,7 @@ type Sample struct {
 
 	root   shape
 	shapes int
-	buf    []byte // scratch space for jsonNumber
+	buf    []byte // scratch space for exact.JSONNumber
 }
 
 // New returns an empty sample that starts with the given distinct columns.
@@ -84,7 +85,7 @@ func (s *Sample) value(c *shape, m []byte, at int) int {
 		c.seen, c.excluded = true, c.excluded|intType|floatType|timestampType
 	case numberKind:
 		c.excluded |= boolType | timestampType
-		s.buf = jsonNumber(m[at:end], s.buf[:0])
+		s.buf = exact.JSONNumber(m[at:end], s.buf[:0])
 		c.observe(text.UnsafeString(s.buf))
 	}
 	return end
@@ -128,3 +129,13 @@ func (s *Sample) Merge(other *Sample) {
 
 // Fields returns nullable columns that can hold every observed value, in order of appearance.
 func (s *Sample) Fields() []arrow.Field { return s.fields(&s.root) }
+
+// Empty returns the columns for which the sample has no value, so that their type is only a guess.
+func (s *Sample) Empty() (names []string) {
+	for _, f := range s.root.fields {
+		if !f.seen && f.kinds&(objectKind|arrayKind|stringKind) == 0 {
+			names = append(names, f.name)
+		}
+	}
+	return names
+}
