@@ -169,9 +169,15 @@ func MaxFuture(d time.Duration) TimeOption {
 	return func(j *Job, n *plan.Node) { n.TimeSpec().MaxFuture = j.nonNegative(n, "MaxFuture", d) }
 }
 
-// IdleAfter excludes a split from the watermark once it has returned no rows for d. If all splits
-// are idle, unions and joins stop waiting for the source. Time spent in backpressure or under a
-// rate limit does not count. The default is one minute. If d is 0, splits never become idle.
+// DropLate drops and counts late rows. By default they become dead letters, and too many of them stop
+// the job. A join needs the option on both of its inputs. See also [Stream.Late].
+func DropLate() TimeOption {
+	return func(_ *Job, n *plan.Node) { n.TimeSpec().DropsLate = true }
+}
+
+// IdleAfter sets how long the watermark waits for a split without rows while other splits or sources
+// advance. The silent split then follows them, d behind. The default is one minute. If d is 0, the
+// watermark waits forever.
 func IdleAfter(d time.Duration) TimeOption {
 	return func(j *Job, n *plan.Node) {
 		n.TimeSpec().Idle = cmp.Or(j.nonNegative(n, "IdleAfter", d), plan.NeverIdle)

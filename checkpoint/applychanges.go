@@ -42,7 +42,6 @@ func applyAll(manifest *pb.Manifest, all []*applier, held []string) {
 		inheritWatermarks(src)
 		recordWatermark(src)
 	}
-	raiseIdle(manifest)
 	recordCaughtUp(manifest, all)
 	manifest.Ended = manifest.Ended || ended
 	behind := slices.ContainsFunc(all, func(f *applier) bool { return f.r.Behind })
@@ -147,7 +146,7 @@ func (f *applier) applySplits() {
 		sp.Position, sp.Rows, sp.Ended, sp.Done, sp.Dead = s.Position, s.Rows, s.Ended, s.Done, s.Dead
 		sp.Idle, sp.Joined, sp.ReadUs = s.Idle, sp.Added != 0, s.ReadUs
 		sp.Problem, sp.Interrupted = s.Problem, s.Interrupted
-		sp.Ahead = s.Ahead
+		sp.Ahead, sp.Trail, sp.StrayUs = s.Ahead, s.Trail, s.StrayUs
 		if !hasInheritedSince(sp, s) {
 			sp.DeferredUs = s.DeferredUs
 		}
@@ -355,6 +354,7 @@ func (f *applier) applyCounts() {
 		c.RowsOut += o.RowsOut
 		c.Late += o.Late
 		c.Dead += o.Dead
+		c.LateLetters += o.LateLetters
 		c.RowsGone += o.RowsGone
 		c.Replayed += o.Replayed
 		c.Stale += o.Stale

@@ -48,8 +48,10 @@ type Listing struct {
 	// Starting is set during job startup, when unfinished splits may be replaced too.
 	Starting bool
 
-	archive string       // key of the archive at the time of the listing; empty: none
-	shown   *splitCounts // at the time of the listing; nil: unknown
+	front    base.Time // see Front; it counts only if hasFront is set
+	hasFront bool
+	archive  string       // key of the archive at the time of the listing; empty: none
+	shown    *splitCounts // at the time of the listing; nil: unknown
 }
 
 // ListingOf starts a listing from a source's committed splits and archive.
@@ -60,6 +62,8 @@ func ListingOf(manifest *pb.Manifest, src *pb.Source) Listing {
 		Epoch:    manifest.Epoch,
 		ListedUs: src.ListedUs,
 		Building: slices.Contains(manifest.GetBuild().GetSources(), src.Name),
+		front:    Front(manifest, src),
+		hasFront: src.Component != "",
 		archive:  archiveKey(manifest, src),
 		shown:    countsOf(src),
 	}
@@ -111,6 +115,7 @@ func Discovered(manifest *pb.Manifest, l Listing, owner func() uint32) (f Found)
 			src.Ahead = StoredPending(PendingOf(src.Ahead).With(PendingOf(s.Ahead)))
 		}
 	}
+	recordStray(src)
 	// Add new splits. A new version of a split waits until the old version is gone.
 	start := l.startingWatermark(src)
 	for _, n := range l.Now {
@@ -155,9 +160,9 @@ func Discovered(manifest *pb.Manifest, l Listing, owner func() uint32) (f Found)
 	f.Changed = l.applyArchive(manifest, src) || f.Changed
 	f.Changed = l.noteFinished(src) || f.Changed || src.ListedUs != l.ListedUs
 	f.Changed = l.followClock(src) || f.Changed
+	f.Changed = l.followOthers(src, len(f.Added) > 0) || f.Changed
 	f.Changed = f.Changed || src.TwinsDiffer != l.TwinsDiffer
 	src.ListedUs, src.TwinsDiffer = l.ListedUs, l.TwinsDiffer
-	raiseIdle(manifest)
 	return f
 }
 
@@ -220,6 +225,7 @@ func admit(src *pb.Source, n *pb.Split, watermark base.Time, owner func() uint32
 	}
 	s.WatermarkUs, s.HasWatermark = StoredWatermark(watermark)
 	s.Ahead, src.Ahead = src.Ahead, nil
+	s.StrayUs = src.StrayUs
 	if s.Ended && s.Problem == "" {
 		s.Done = 1
 	}
@@ -229,11 +235,47 @@ func admit(src *pb.Source, n *pb.Split, watermark base.Time, owner func() uint32
 	return s
 }
 
-// noteFinished runs the idle timeout of a source without open splits. It reports any change.
+// recordStray keeps the stray time of the splits that have ended last. Only a row of a later file can confirm it.
+func recordStray(src *pb.Source) {
+	var latest *pb.Split
+	for _, s := range src.Splits {
+		if s.Ended && (latest == nil || s.Added > latest.Added || (s.Added == latest.Added && s.StrayUs != nil)) {
+			latest = s
+		}
+	}
+	if latest != nil {
+		src.StrayUs = latest.StrayUs
+	}
+}
+
+func hasOpenSplit(src *pb.Source) bool {
+	return slices.ContainsFunc(src.Splits, func(s *pb.Split) bool { return HoldsWatermark(src, s) })
+}
+
+// followOthers lets a source without open splits follow the other sources of its component, and reports
+// whether that needs a commit. Open splits follow in their lanes, which know whether they are still empty.
+func (l Listing) followOthers(src *pb.Source, hasNewSplits bool) bool {
+	if !l.hasFront || hasNewSplits || l.More || len(l.Unsettled) > 0 || hasOpenSplit(src) {
+		hadTrail := src.Trail != nil
+		src.Trail = nil
+		return hadTrail
+	}
+	trail, now := TrailOf(src.Trail), base.TimeOf(l.At)
+	waited, before := trail.Waited, WatermarkOf(src)
+	watermark := max(before, trail.Poll(now, l.IdleAfter, l.Starting))
+	hasNewMark := trail.Note(now, l.IdleAfter, watermark, l.front)
+	src.WatermarkUs, src.HasWatermark = StoredWatermark(watermark)
+	src.Trail = StoredTrail(trail)
+	// Within a process, a later listing finds the time that has passed without this commit.
+	return watermark > before || hasNewMark || (l.Starting && trail.Waited > waited)
+}
+
+// noteFinished runs the idle timeout of a source that follows the clock, and has no open splits. It reports any
+// change.
 func (l Listing) noteFinished(src *pb.Source) bool {
 	since, idle := src.FinishedUs, false
 	switch {
-	case l.IdleAfter == 0 || slices.ContainsFunc(src.Splits, func(s *pb.Split) bool { return HoldsWatermark(src, s) }):
+	case l.ByClock.IsZero() || hasOpenSplit(src):
 		since = 0
 	case since == 0:
 		since = l.At.UnixMicro()

@@ -95,7 +95,7 @@ func TestSuccessorsInheritADeferredWatermark(t *testing.T) {
 	child := &pb.Split{Id: "child", After: []string{"p"}}
 	src := liveManifest(parent, child).Sources[0]
 	inheritWatermarks(src)
-	if watermark, _ := SourceWatermark(src); watermark != base.NoTime || child.GetDeferredUs() != 60 {
+	if watermark := SourceWatermark(src); watermark != base.NoTime || child.GetDeferredUs() != 60 {
 		t.Errorf("the watermark is %d and the child is %v, want only a deferred watermark of 60", watermark, child)
 	}
 	if !hasInheritedSince(child, &pb.ReportSplit{}) {
@@ -114,7 +114,7 @@ func TestDiscoveredSuccessors(t *testing.T) {
 	src := manifest.Sources[0]
 	known := proto.CloneOf(src).Splits
 	parent.Ended = true
-	if watermark, idle := SourceWatermark(src); watermark != 60 || idle {
+	if watermark := SourceWatermark(src); watermark != 60 {
 		t.Errorf("the watermark is %d, want 60 until the successors of the ended shard are known", watermark)
 	}
 	// A discovery that began before the shard ended does not settle it.
@@ -139,16 +139,15 @@ func TestDiscoveredSuccessors(t *testing.T) {
 // the windows fire itself.
 func TestDiscoveryLetsWatermarkGo(t *testing.T) {
 	for name, now := range map[string][]*pb.Split{
-		"listed": {split("idle"), split("last")},
-		"gone":   {split("idle")},
-		"next":   {split("idle"), split("last"), {Id: "next", After: []string{"last"}}},
+		"listed": {split("other"), split("last")},
+		"gone":   {split("other")},
 	} {
-		manifest := liveManifest(&pb.Split{Id: "idle", Idle: true, WatermarkUs: 10, HasWatermark: true},
-			&pb.Split{Id: "last", Ended: true, WatermarkUs: 90, HasWatermark: true})
+		manifest := liveManifest(&pb.Split{Id: "other", WatermarkUs: 90, HasWatermark: true},
+			&pb.Split{Id: "last", Ended: true, WatermarkUs: 40, HasWatermark: true})
 		src := manifest.Sources[0]
 		src.WatermarkUs, src.HasWatermark = 40, true
 		discover(manifest, now...)
-		if watermark, idle := SourceWatermark(src); watermark != 90 || idle {
+		if watermark := SourceWatermark(src); watermark != 90 {
 			t.Errorf("%s: the watermark is %d, want 90", name, watermark)
 		}
 	}
@@ -156,7 +155,7 @@ func TestDiscoveryLetsWatermarkGo(t *testing.T) {
 		&pb.Split{Id: "lost", WatermarkUs: 50, HasWatermark: true})
 	recordWatermark(manifest.Sources[0])
 	Abandon(manifest, "src", "lost")
-	if watermark, _ := SourceWatermark(manifest.Sources[0]); watermark != 90 {
+	if watermark := SourceWatermark(manifest.Sources[0]); watermark != 90 {
 		t.Errorf("the watermark is %d after the loss of a split, want 90", watermark)
 	}
 }
@@ -200,26 +199,22 @@ func TestWatermarkOfLiveSource(t *testing.T) {
 	a := &pb.Split{Id: "a", Bounded: true, WatermarkUs: 10, HasWatermark: true}
 	b := &pb.Split{Id: "b", Bounded: true, WatermarkUs: 20, HasWatermark: true}
 	src := &pb.Source{Live: true, Splits: []*pb.Split{a, b}}
-	want := func(why string, watermark base.Time, known bool) {
+	want := func(why string, watermark base.Time) {
 		t.Helper()
 		recordWatermark(src)
-		if got, idle := SourceWatermark(src); idle == known || (known && got != watermark) {
-			t.Errorf("%s: the watermark is %d, known %v, want %d, %v", why, got, !idle, watermark, known)
+		if got := SourceWatermark(src); got != watermark {
+			t.Errorf("%s: the watermark is %d, want %d", why, got, watermark)
 		}
 	}
-	want("both open", 10, true)
+	want("both open", 10)
 	b.Ended = true
-	want("one has ended", 10, true)
+	want("one has ended", 10)
 	a.Ended = true
-	want("all have ended, and more may come", 20, true)
+	want("all have ended, and more may come", 20)
 	src.Splits = nil
-	want("none is listed", 20, true)
-	src.Splits = []*pb.Split{{Id: "c", Idle: true}}
-	want("all are idle", 20, true)
-	src.Splits = []*pb.Split{{Id: "c", Idle: true}, {Id: "d", Idle: true, WatermarkUs: 30, HasWatermark: true}}
-	want("all became idle at once", 30, true)
-	src.Splits, src.WatermarkUs, src.HasWatermark = src.Splits[:1], 0, false
-	want("nothing was ever read", 0, false)
+	want("none is listed", 20)
+	src.WatermarkUs, src.HasWatermark = 0, false
+	want("nothing was ever read", base.NoTime)
 }
 
 // A worker learns of new and of removed splits after it has been asked for a snapshot.

@@ -18,20 +18,19 @@ type Feed struct {
 	Backfills []string
 }
 
-// Watermark returns the feed's committed watermark, or false if its sources are idle without one.
-func (f Feed) Watermark(manifest *pb.Manifest) (watermark base.Time, ok bool) {
+// Watermark returns the feed's committed watermark.
+func (f Feed) Watermark(manifest *pb.Manifest) base.Time {
 	if slices.ContainsFunc(f.Backfills, func(name string) bool { return BackfillOf(manifest, name) != nil }) {
-		return base.NoTime, true
+		return base.NoTime
 	}
 	if f.Stage != 0 {
-		return StageWatermark(StageOf(manifest, f.Stage), f.Inputs...).Delayed(f.Delay), true
+		return StageWatermark(StageOf(manifest, f.Stage), f.Inputs...).Delayed(f.Delay)
 	}
 	sources := make([]*pb.Source, len(f.Sources))
 	for i, name := range f.Sources {
 		sources[i] = SourceOf(manifest, name)
 	}
-	watermark, idle := SourceWatermark(sources...)
-	return watermark, !idle
+	return SourceWatermark(sources...)
 }
 
 // Flow is the stage graph of a job. It maps the id of each keyed stage to its inputs.
@@ -61,7 +60,7 @@ func (f Flow) Settled(manifest *pb.Manifest) bool {
 	}
 	for _, st := range manifest.Stages {
 		for i, in := range f[st.Id] {
-			if w, ok := in.Watermark(manifest); ok && StageWatermark(st, uint32(i)) < w {
+			if StageWatermark(st, uint32(i)) < in.Watermark(manifest) {
 				return false
 			}
 		}

@@ -79,7 +79,7 @@ func sampleOf(next, before *pb.Manifest, o Observed, since, now time.Time) *pb.S
 	if o.Busy >= 0 {
 		s.Busy = int32(1000 * o.Busy)
 	}
-	if watermark, _ := SourceWatermark(next.Sources...); watermark != base.NoTime && watermark != base.EndOfTime {
+	if watermark := SourceWatermark(next.Sources...); watermark != base.NoTime && watermark != base.EndOfTime {
 		s.DelayUs = max(0, now.UnixMicro()-int64(watermark))
 	}
 	// Sinks emit nothing, so the job's output is measured at the inputs of its committed sinks.

@@ -84,7 +84,7 @@ func InputIncidents(next, before *pb.Manifest, now time.Time) (found []*pb.Incid
 			continue
 		}
 		was := OperatorOf(before, o.Name)
-		add(pb.Incident_DEAD_LETTERS, o.Name, "", o.Dead-was.GetDead())
+		add(pb.Incident_DEAD_LETTERS, o.Name, "", o.Dead-was.GetDead()-(o.LateLetters-was.GetLateLetters()))
 		add(pb.Incident_LATE_ROWS, o.Name, "", o.Late-was.GetLate())
 	}
 	known := map[[2]string]bool{}

@@ -35,7 +35,7 @@ func TestFilesThatKeepArrivingDoNotHoldTheWatermarkForever(t *testing.T) {
 	listFile(manifest, "e", Listing{})
 	endFile(c, 30)
 	endFile(atStart, 40)
-	if got, _ := SourceWatermark(manifest.Sources...); got != 20 {
+	if got := SourceWatermark(manifest.Sources...); got != 20 {
 		t.Errorf("the watermark is %d, want that of the files that had been read when the open one was listed", got)
 	}
 }
@@ -44,11 +44,11 @@ func TestATruncatedListingHoldsTheWatermark(t *testing.T) {
 	manifest := &pb.Manifest{Sources: []*pb.Source{{Name: "in", Live: true}}}
 	endFile(listFile(manifest, "a", Listing{More: true}), 20)
 	last := listFile(manifest, "b", Listing{})
-	if got, _ := SourceWatermark(manifest.Sources...); got != base.NoTime {
+	if got := SourceWatermark(manifest.Sources...); got != base.NoTime {
 		t.Errorf("the watermark is %d before the second page has been read", got)
 	}
 	endFile(last, 10)
-	if got, _ := SourceWatermark(manifest.Sources...); got != 20 {
+	if got := SourceWatermark(manifest.Sources...); got != 20 {
 		t.Errorf("the watermark is %d after the last page, want 20", got)
 	}
 }

@@ -43,7 +43,7 @@ func (x Omissions) From(result *plan.Node) (o connectors.Omission, repaired uint
 		inherited := DecodeOmission(counts.GetInherited())
 		failing, cause := Failing(counts)
 		// A replay is counted at its source, even if a later operator had rejected the record.
-		rejected := counts.GetDead() - counts.GetReplayed()
+		rejected := counts.GetDead() - counts.GetReplayed() - counts.GetLateLetters()
 		noteReason(failing, cause.GetReason())
 		noteReason(rejected, counts.GetReason())
 		noteReason(inherited.Rows, inherited.Reason)
@@ -127,7 +127,7 @@ func DescribeFailingRow(manifest *pb.Manifest, p *plan.Plan, view *plan.Node) (p
 		if rows, cause := Failing(counts); rows > 0 {
 			problem = fmt.Sprintf("%s, as in %s. Correct the rows at their source, or guard the expression with CASE "+
 				"or WHERE", cause.Reason, cause.Example)
-		} else if counts.GetDead() > 0 && !slices.ContainsFunc(p.SourcesOf(n), isVariable) {
+		} else if counts.GetDead() > counts.GetLateLetters() && !slices.ContainsFunc(p.SourcesOf(n), isVariable) {
 			problem = counts.Reason
 		}
 		return true

@@ -72,17 +72,15 @@ func (s *projection) references(refs []*pb.Reference) (out []*pb.Reference) {
 // which yields the same source watermark and row count.
 func (s *projection) sources() {
 	type state struct {
-		group                uint32
-		ended, idle, started bool
-		holds                bool
+		group                 uint32
+		ended, started, holds bool
 	}
 	s.out.Sources = nil
 	for _, src := range s.manifest.Sources {
 		c := shallow(src)
 		c.Splits, c.Unread, c.Archive, c.Warnings = nil, nil, nil, nil
 		// A summary keeps only one watermark, so its splits must affect the source
-		// watermark in the same way. Otherwise an idle or ended split could hold back active
-		// splits.
+		// watermark in the same way. Otherwise an ended split could hold back open splits.
 		summaries := map[state]*pb.Split{}
 		for _, sp := range src.Splits {
 			if sp.Group == s.group {
@@ -93,14 +91,13 @@ func (s *projection) sources() {
 				c.Splits = append(c.Splits, sp)
 				continue
 			}
-			of := state{sp.Group, sp.Ended, sp.Idle, sp.HasWatermark, HoldsWatermark(src, sp)}
+			of := state{sp.Group, sp.Ended, sp.HasWatermark, HoldsWatermark(src, sp)}
 			sum := summaries[of]
 			if sum == nil {
 				sum = &pb.Split{
 					Group:        sp.Group,
 					Ended:        sp.Ended,
 					Settled:      !of.holds,
-					Idle:         sp.Idle,
 					HasWatermark: sp.HasWatermark,
 					WatermarkUs:  sp.WatermarkUs,
 				}
@@ -108,6 +105,9 @@ func (s *projection) sources() {
 				c.Splits = append(c.Splits, sum)
 			}
 			add(sum, sp)
+		}
+		if highest := highestOf(src); highest > highestOf(c) { // Silent splits follow it; see Front.
+			c.HighestUs = new(int64(highest))
 		}
 		s.out.Sources = append(s.out.Sources, c)
 	}
@@ -120,7 +120,7 @@ func add(sum, sp *pb.Split) {
 	sum.Bytes += size
 	sum.Rows += sp.Rows
 	sum.Dead += sp.Dead
-	if sum.Settled || sum.Idle { // such splits count only through the highest watermark
+	if sum.Settled { // such splits count only through the highest watermark
 		sum.WatermarkUs = max(sum.WatermarkUs, sp.WatermarkUs)
 	} else {
 		sum.WatermarkUs = min(sum.WatermarkUs, sp.WatermarkUs)

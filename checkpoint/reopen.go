@@ -53,7 +53,7 @@ func (f Flow) Reopen(manifest *pb.Manifest) {
 	for _, st := range manifest.Stages { // upstream stages come first
 		feeds := make([]base.Time, len(f[st.Id]))
 		for i, feed := range f[st.Id] {
-			feeds[i], _ = feed.Watermark(manifest)
+			feeds[i] = feed.Watermark(manifest)
 		}
 		for _, p := range st.Partitions {
 			inputs := InputWatermarks(p, len(feeds))

@@ -115,6 +115,17 @@ const (
 	clockSkew  = 15 * time.Minute
 )
 
+// numbersSince bounds how many checkpoints can have followed a manifest by now.
+func numbersSince(manifest *pb.Manifest, now time.Time) uint64 {
+	return uint64((max(0, now.Sub(time.UnixMicro(manifest.CommittedUs))) + clockSkew) / numberTime)
+}
+
+// SkipNumbers makes the next manifest leave out the numbers of all checkpoints that may have followed last, in case
+// the bucket is an older copy. A destination would take a new output with such a number for one that it has.
+func SkipNumbers(manifest, last *pb.Manifest, now time.Time) {
+	manifest.Floor = max(manifest.Epoch+1, manifest.Floor) + numbersSince(last, now)
+}
+
 // standIn returns a manifest that is ahead of every commit that may have followed newest.
 func standIn(newest *pb.Manifest, inventory *Inventory, now time.Time) *pb.Manifest {
 	manifest, paths := proto.CloneOf(newest), NewPaths(newest.Job)
@@ -124,7 +135,7 @@ func standIn(newest *pb.Manifest, inventory *Inventory, now time.Time) *pb.Manif
 			manifest.Term, number = max(manifest.Term, term), max(number, n)
 		}
 	}
-	skip := uint64((max(0, now.Sub(time.UnixMicro(newest.CommittedUs))) + clockSkew) / numberTime)
+	skip := numbersSince(newest, now)
 	manifest.Term += skip
 	manifest.Generation += skip
 	manifest.Layout += skip

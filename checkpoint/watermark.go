@@ -2,6 +2,7 @@ package checkpoint
 
 import (
 	"slices"
+	"time"
 
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/base"
@@ -43,22 +44,34 @@ func StoredPending(p timers.Pending) *pb.PendingWatermarks {
 	return &pb.PendingWatermarks{FirstUs: int64(p.First), LastUs: int64(p.Last)}
 }
 
-// SourceWatermark returns the minimum watermark of the sources, or base.EndOfTime if all have
-// ended. It skips idle sources without a watermark. If only such sources remain, it returns NoTime
-// and true.
-func SourceWatermark(sources ...*pb.Source) (watermark base.Time, idle bool) {
-	watermark = base.EndOfTime
+// TrailOf decodes a trail, which may be nil.
+func TrailOf(stored *pb.Trail) timers.Trail {
+	t := timers.Trail{Waited: time.Duration(stored.GetWaitedUs()) * time.Microsecond, Polled: base.Time(stored.GetPolledUs())}
+	for _, m := range stored.GetMarks() {
+		t.Marks = append(t.Marks, timers.Mark{At: base.Time(m.AtUs), Watermark: base.Time(m.WatermarkUs)})
+	}
+	return t
+}
+
+// StoredTrail is the inverse of TrailOf.
+func StoredTrail(t timers.Trail) *pb.Trail {
+	if t.Waited == 0 && len(t.Marks) == 0 {
+		return nil
+	}
+	stored := &pb.Trail{WaitedUs: t.Waited.Microseconds(), PolledUs: int64(t.Polled)}
+	for _, m := range t.Marks {
+		stored.Marks = append(stored.Marks, &pb.TrailMark{AtUs: int64(m.At), WatermarkUs: int64(m.Watermark)})
+	}
+	return stored
+}
+
+// SourceWatermark returns the minimum watermark of the sources, or base.EndOfTime if all have ended.
+func SourceWatermark(sources ...*pb.Source) base.Time {
+	watermark := base.EndOfTime
 	for _, src := range sources {
-		if w := summarize(src).Watermark(); w == base.NoTime && isIdle(src) {
-			idle = true
-		} else {
-			watermark = min(watermark, w)
-		}
+		watermark = min(watermark, summarize(src).Watermark())
 	}
-	if idle && watermark == base.EndOfTime {
-		return base.NoTime, true
-	}
-	return watermark, false
+	return watermark
 }
 
 // summarize adapts a committed source to timers.Source, whose watermark rules the lanes use too.
@@ -75,7 +88,7 @@ func summarize(src *pb.Source) timers.Source {
 
 func splitTime(s *pb.Split) timers.Split {
 	bounded := !hasSuccessors(s)
-	return timers.Split{Watermark: WatermarkOf(s), Idle: s.Idle, Ended: s.Ended, Bounded: bounded, Settled: s.Settled}
+	return timers.Split{Watermark: WatermarkOf(s), Ended: s.Ended, Bounded: bounded, Settled: s.Settled}
 }
 
 // remains reports whether a source can still have rows. A live one always can.
@@ -88,7 +101,7 @@ func HoldsWatermark(src *pb.Source, s *pb.Split) bool { return splitTime(s).Open
 func LowestSplit(src *pb.Source) (lowest *pb.Split) {
 	for _, s := range src.GetSplits() {
 		// A split that waits for its predecessors has their watermark.
-		if !HoldsWatermark(src, s) || s.Idle || len(s.After) > 0 {
+		if !HoldsWatermark(src, s) || len(s.After) > 0 {
 			continue
 		}
 		if lowest == nil || WatermarkOf(s) < WatermarkOf(lowest) {
@@ -104,47 +117,35 @@ func recordWatermark(src *pb.Source, added ...*pb.Split) {
 	src.WatermarkUs, src.HasWatermark = StoredWatermark(highest(src, added...))
 }
 
-// raiseIdle advances each idle source to the minimum watermark of the active sources in its
-// component, so that joins and unions do not wait for it. If all are idle, the maximum applies.
+// Front returns the watermark that the silent splits of a source follow: the highest of its own splits, and
+// of the other sources in its component. Joins and unions would otherwise wait for a quiet source forever.
 //
 // Events never follow the versions of a table, which keep up with the clock. A join has nothing to
 // emit without events, and those that arrive after a pause would be late.
-//
-// In Flink, operators ignore idle inputs instead, which needs the status of each input in every
-// exchange. Here the manifest decides, so all workers agree, but windows wait one more checkpoint.
-func raiseIdle(manifest *pb.Manifest) {
-	for _, src := range manifest.Sources {
-		if src.Component == "" || !remains(src) || !isIdle(src) {
-			continue
+func Front(manifest *pb.Manifest, src *pb.Source) base.Time {
+	front := highestOf(src)
+	for _, other := range manifest.Sources {
+		switch {
+		case src.GetComponent() == "" || other.Component != src.Component || !remains(other):
+		case other.Versions && !src.Versions:
+		default:
+			front = max(front, delayedFor(src, other, highestOf(other)))
 		}
-		watermark, high, reading := base.EndOfTime, WatermarkOf(src), false
-		for _, other := range manifest.Sources {
-			switch {
-			case other.Component != src.Component || !remains(other):
-			case other.Versions && !src.Versions:
-			case isIdle(other):
-				high = max(high, delayedFor(src, other, WatermarkOf(other)))
-			default:
-				w, _ := SourceWatermark(other)
-				watermark, reading = min(watermark, delayedFor(src, other, w)), true
-			}
-		}
-		if !reading {
-			watermark = high
-		}
-		src.WatermarkUs, src.HasWatermark = StoredWatermark(max(watermark, WatermarkOf(src)))
 	}
+	return front
+}
+
+// highestOf returns the highest watermark that a source or any of its splits has reached. The source may be nil.
+func highestOf(src *pb.Source) base.Time {
+	if src != nil && src.HighestUs != nil {
+		return base.Time(*src.HighestUs)
+	}
+	return summarize(src).Highest()
 }
 
 // delayedFor converts a watermark of another source for an idle source whose rows may take longer to arrive.
 func delayedFor(idle, other *pb.Source, watermark base.Time) base.Time {
 	return watermark.Delayed(base.Time(max(0, idle.MaxDelayUs-other.MaxDelayUs)))
-}
-
-// isIdle reports whether all open splits are idle, or none has been open for the idle timeout.
-func isIdle(src *pb.Source) bool {
-	sum := summarize(src)
-	return !sum.Active() && (sum.Open() || src.Idle)
 }
 
 // highest returns a source's watermark, but never base.EndOfTime: a later run may find more input.
@@ -174,7 +175,7 @@ func isUntimedLookup(src *pb.Source) bool {
 // StreamWatermark returns the minimum watermark of a job's sources, apart from lookup tables without one.
 func StreamWatermark(manifest *pb.Manifest) base.Time {
 	streams := slices.DeleteFunc(slices.Clone(manifest.Sources), isUntimedLookup)
-	watermark, _ := SourceWatermark(streams...)
+	watermark := SourceWatermark(streams...)
 	if watermark == base.EndOfTime && len(streams) < len(manifest.Sources) { // the tables have not ended
 		return base.NoTime
 	}

@@ -310,12 +310,12 @@ func (s SourceResult) unknown() string {
 		listCounts(s.Unknown))
 }
 
-// removed returns a message that lists the columns that newer schemas lack, or an empty string.
+// removed returns a message that lists the columns that records lack, or an empty string.
 func (s SourceResult) removed() string {
 	if len(s.Removed) == 0 {
 		return ""
 	}
-	return fmt.Sprintf("Warning: a newer schema has removed columns of source %q, which are null or have their "+
+	return fmt.Sprintf("Warning: records of source %q lack columns, which are null or have their "+
 		"defaults: %s.\n", s.Name, listCounts(s.Removed))
 }
 

@@ -67,7 +67,7 @@ func (c catalog) bindWithClock(r *relation, key []string, step time.Duration) (*
 	if r.client.IsFromClient() {
 		env.LiteralZone = cmp.Or(r.zone, "UTC")
 	}
-	env.ClockStep = step
+	env.ClockStep, env.KeepsUTC = step, c.keepsUTC
 	env.MaxDepth = cmp.Or(r.options.MaxDepth, r.defaults.MaxDepth)
 	b := binder.New(env, r.text)
 	q.binder, q.key = b, key

@@ -242,7 +242,7 @@ func (c catalog) sourceTable(name string, src *source, t *declared.Table, ref pl
 	if c.revision <= c.Earlier.Revision && planner.IsRereadWhole(s.input) {
 		bind = declaration.BindRemaining
 	}
-	if s.rows, err = bind(s.described, binder.Env{Catalog: c, Zone: src.zone}); err != nil {
+	if s.rows, err = bind(s.described, binder.Env{Catalog: c, Zone: src.zone, KeepsUTC: c.keepsUTC}); err != nil {
 		return nil, err
 	}
 	table := &s.rows.Table

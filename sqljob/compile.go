@@ -20,6 +20,8 @@ type compiler struct {
 	script *Script
 	target lower.Target
 
+	keepsUTC bool // as in plan.Plan
+
 	stored  map[string]*plan.Node    // the nodes of the earlier plan, by name
 	earlier map[queryKey]*plan.Query // its queries
 
@@ -67,6 +69,7 @@ func compilerOf(s *Script, x *planner.Compilation) *compiler {
 	c := &compiler{
 		Compilation: x,
 		script:      s,
+		keepsUTC:    keepsUTC(x.Earlier),
 		target:      lower.Target{Builder: x.Builder, Function: s.outline().Function},
 		stored:      map[string]*plan.Node{},
 		earlier:     map[queryKey]*plan.Query{},
@@ -100,6 +103,7 @@ func compilerOf(s *Script, x *planner.Compilation) *compiler {
 // complete adds the queries and connectors of the script to the plan.
 func (c *compiler) complete() {
 	c.Plan.HasSecrets = c.Plan.HasSecrets || c.Earlier.HasSecrets || c.script.secrets.inUse
+	c.recordZone()
 	c.storeBindings()
 	for _, q := range c.results {
 		q.nameNodes()

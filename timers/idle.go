@@ -2,8 +2,8 @@ package timers
 
 import "time"
 
-// IdleDetector decides from consecutive empty polls whether a split is idle. The caller resets it
-// to the zero value when a row arrives.
+// IdleDetector decides from consecutive empty polls whether a split is idle, so that it may follow the
+// clock. The caller resets it to the zero value when a row arrives. See also Trail.
 //
 // The gap between two polls counts only up to a cap. Otherwise a lane that was blocked by
 // backpressure would find its splits idle, and the rows that arrived meanwhile would be late.

@@ -5,7 +5,6 @@ import "github.com/sabot-stream/sabot/internal/base"
 // Split is the part of a split's state that determines the watermark of its source.
 type Split struct {
 	Watermark base.Time
-	Idle      bool // it has returned no rows for the source's idle timeout
 	Ended     bool
 	Bounded   bool // it cannot have successors, unlike a shard
 	Settled   bool // its successors have been discovered
@@ -23,7 +22,7 @@ type Source struct {
 
 	live    bool
 	open    bool      // some split is open
-	lowest  base.Time // of the open splits that are not idle; EndOfTime if there is none
+	lowest  base.Time // of the open splits; EndOfTime if there is none
 	highest base.Time // of all splits, and of the source so far
 }
 
@@ -49,10 +48,7 @@ func (s *Source) Add(split Split) {
 	if !split.Open(s.live) {
 		return
 	}
-	s.open = true
-	if !split.Idle {
-		s.lowest = min(s.lowest, split.Watermark)
-	}
+	s.open, s.lowest = true, min(s.lowest, split.Watermark)
 }
 
 // AddUnlisted adds the splits that a truncated listing has left out. They will start at the given
@@ -62,7 +58,7 @@ func (s *Source) AddUnlisted(watermark base.Time) { s.Add(Split{Watermark: water
 // Open reports whether some split is open.
 func (s Source) Open() bool { return s.open }
 
-// Active reports whether some split is open and not idle.
+// Active reports whether some split is open, and has not reached the end of time.
 func (s Source) Active() bool { return s.lowest != base.EndOfTime }
 
 // Highest returns the highest watermark that any split or the source has reached.
@@ -77,7 +73,7 @@ func (s Source) Highest() base.Time { return s.highest }
 //     summaries, and advancing would make its rows late.
 //  4. If peers have active splits, the result is their lowest watermark.
 //  5. Otherwise it is the highest watermark of all splits, so that the result does not depend on
-//     the order in which they ended or became idle.
+//     the order in which they ended.
 //
 // The result may be lower than an earlier one. Callers keep the maximum.
 func (s Source) Watermark(peers ...Source) base.Time {

@@ -15,7 +15,7 @@ func TestSourceWatermark(t *testing.T) {
 		}
 		return s
 	}
-	active, idle := Split{Watermark: 20}, Split{Watermark: 10, Idle: true}
+	active := Split{Watermark: 20}
 	file, shard := Split{Watermark: 30, Ended: true, Bounded: true}, Split{Watermark: 15, Ended: true}
 	newer := source(true, file)
 	newer.Version++
@@ -24,14 +24,13 @@ func TestSourceWatermark(t *testing.T) {
 		peers []Source
 		want  base.Time
 	}{
-		"lowest active split":   {source(true, active, idle, file), nil, 20},
+		"lowest active split":   {source(true, active, file), nil, 20},
 		"unread split":          {source(true, active, Split{Watermark: base.NoTime}), nil, base.NoTime},
 		"ended":                 {source(false, file, shard), []Source{source(false, active)}, base.EndOfTime},
-		"idle is not ended":     {source(false, idle), nil, 10},
 		"live without splits":   {source(true), nil, 5},
 		"unknown successors":    {source(true, active, shard), nil, 15},
 		"follows active peer":   {source(true, file), []Source{source(true, active)}, 20},
-		"no active split":       {source(true, idle), []Source{source(true, file)}, 30},
+		"no active split":       {source(true), []Source{source(true, file)}, 30},
 		"peer has newer splits": {source(true), []Source{newer}, base.NoTime},
 		"peer has older splits": {newer, []Source{source(true)}, base.NoTime},
 	} {
@@ -49,7 +48,7 @@ func TestSourceMerge(t *testing.T) {
 		all := NewSource(live, reached)
 		observers := []Source{all, all, all}
 		for range r.IntN(5) {
-			split := Split{base.Time(r.IntN(20)), r.IntN(2) == 0, r.IntN(2) == 0, r.IntN(2) == 0, r.IntN(2) == 0}
+			split := Split{base.Time(r.IntN(20)), r.IntN(2) == 0, r.IntN(2) == 0, r.IntN(2) == 0}
 			all.Add(split)
 			observers[r.IntN(3)].Add(split)
 		}

@@ -42,10 +42,10 @@ func (d *definition) watermarkOf(manifest *pb.Manifest, view *table) (w Watermar
 			continue
 		}
 		src := checkpoint.SourceOf(manifest, n.Name)
-		at, isIdle := checkpoint.SourceWatermark(src)
+		at := checkpoint.SourceWatermark(src)
 		split := checkpoint.LowestSplit(src)
 		// An idle source follows the others, so a tie goes to the source that has an active split.
-		if !isIdle && (at < lowest || (at == lowest && split != nil)) {
+		if at < lowest || (at == lowest && split != nil && !split.Idle) {
 			lowest, w.Source, w.Split = at, n.TableName(), split.GetId()
 		}
 	}

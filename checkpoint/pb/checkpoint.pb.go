@@ -379,7 +379,56 @@ func (x Rejection_Cause) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Rejection_Cause.Descriptor instead.
 func (Rejection_Cause) EnumDescriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{96, 0}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{99, 0}
+}
+
+type Rejection_BadRecords int32
+
+const (
+	Rejection_NONE     Rejection_BadRecords = 0
+	Rejection_OF_INPUT Rejection_BadRecords = 1 // they cannot be decoded, or are late
+	Rejection_OF_QUERY Rejection_BadRecords = 2 // an expression or a function fails on them
+)
+
+// Enum value maps for Rejection_BadRecords.
+var (
+	Rejection_BadRecords_name = map[int32]string{
+		0: "NONE",
+		1: "OF_INPUT",
+		2: "OF_QUERY",
+	}
+	Rejection_BadRecords_value = map[string]int32{
+		"NONE":     0,
+		"OF_INPUT": 1,
+		"OF_QUERY": 2,
+	}
+)
+
+func (x Rejection_BadRecords) Enum() *Rejection_BadRecords {
+	p := new(Rejection_BadRecords)
+	*p = x
+	return p
+}
+
+func (x Rejection_BadRecords) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (Rejection_BadRecords) Descriptor() protoreflect.EnumDescriptor {
+	return file_checkpoint_pb_checkpoint_proto_enumTypes[6].Descriptor()
+}
+
+func (Rejection_BadRecords) Type() protoreflect.EnumType {
+	return &file_checkpoint_pb_checkpoint_proto_enumTypes[6]
+}
+
+func (x Rejection_BadRecords) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use Rejection_BadRecords.Descriptor instead.
+func (Rejection_BadRecords) EnumDescriptor() ([]byte, []int) {
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{99, 1}
 }
 
 // Manifest is the body of CURRENT: the committed state of a job as of one epoch. See the documentation
@@ -4309,7 +4358,7 @@ type Source struct {
 	// Identifies the source's connected component of the plan; empty if it has no other source. An
 	// idle source follows the watermarks of the other sources in its component.
 	Component      string   `protobuf:"bytes,13,opt,name=component,proto3" json:"component,omitempty"`
-	FinishedUs     int64    `protobuf:"varint,14,opt,name=finished_us,json=finishedUs,proto3" json:"finished_us,omitempty"`            // when the last open split ended; 0: one is open, or no idle timeout
+	FinishedUs     int64    `protobuf:"varint,14,opt,name=finished_us,json=finishedUs,proto3" json:"finished_us,omitempty"`            // when the last open split ended; 0: one is open, or it does not follow the clock
 	Idle           bool     `protobuf:"varint,15,opt,name=idle,proto3" json:"idle,omitempty"`                                          // no split has been open for the idle timeout
 	Warnings       []string `protobuf:"bytes,45,rep,name=warnings,proto3" json:"warnings,omitempty"`                                   // the most recent warnings about its splits, oldest first
 	WarningCount   int64    `protobuf:"varint,46,opt,name=warning_count,json=warningCount,proto3" json:"warning_count,omitempty"`      // total for the run, including warnings that are no longer listed
@@ -4327,12 +4376,13 @@ type Source struct {
 	Presences   []*ColumnPresence `protobuf:"bytes,300,rep,name=presences,proto3" json:"presences,omitempty"`
 	Schemas     []*SchemaUse      `protobuf:"bytes,301,rep,name=schemas,proto3" json:"schemas,omitempty"` // the registered schemas that its rows have had, by name
 	// The last term in which the source has caught up. It is recorded only if streams look its rows up.
-	CaughtUpTerm uint64 `protobuf:"varint,460,opt,name=caught_up_term,json=caughtUpTerm,proto3" json:"caught_up_term,omitempty"`
-	Truncated    bool   `protobuf:"varint,670,opt,name=truncated,proto3" json:"truncated,omitempty"` // its last listing has left splits for the next one, and they hold the watermark
-	// Set in a short run that cannot wait for the default idle timeout. A split that has never had a row
-	// is then idle as soon as it is found empty, provided that another split has a watermark.
-	SkipsEmpty bool               `protobuf:"varint,671,opt,name=skips_empty,json=skipsEmpty,proto3" json:"skips_empty,omitempty"`
-	Ahead      *PendingWatermarks `protobuf:"bytes,672,opt,name=ahead,proto3" json:"ahead,omitempty"` // of splits that have left the manifest; the next new split takes them over
+	CaughtUpTerm uint64             `protobuf:"varint,460,opt,name=caught_up_term,json=caughtUpTerm,proto3" json:"caught_up_term,omitempty"`
+	Truncated    bool               `protobuf:"varint,670,opt,name=truncated,proto3" json:"truncated,omitempty"`                  // its last listing has left splits for the next one, and they hold the watermark
+	Ahead        *PendingWatermarks `protobuf:"bytes,672,opt,name=ahead,proto3" json:"ahead,omitempty"`                           // of splits that have left the manifest; the next new split takes them over
+	Trail        *Trail             `protobuf:"bytes,675,opt,name=trail,proto3" json:"trail,omitempty"`                           // while it has no open split; unset: it has not held others back since it had one
+	StrayUs      *int64             `protobuf:"varint,676,opt,name=stray_us,json=strayUs,proto3,oneof" json:"stray_us,omitempty"` // as in Split, of the splits that have ended last; new splits take it over
+	// Only in the share of a worker: the highest watermark of all splits, which their summaries may hide.
+	HighestUs *int64 `protobuf:"varint,677,opt,name=highest_us,json=highestUs,proto3,oneof" json:"highest_us,omitempty"`
 	// These two are set along with component.
 	MaxDelayUs    int64 `protobuf:"varint,673,opt,name=max_delay_us,json=maxDelayUs,proto3" json:"max_delay_us,omitempty"` // by which its watermark trails its event times
 	Versions      bool  `protobuf:"varint,674,opt,name=versions,proto3" json:"versions,omitempty"`                         // its rows are the versions of a table, for an as-of join
@@ -4587,18 +4637,32 @@ func (x *Source) GetTruncated() bool {
 	return false
 }
 
-func (x *Source) GetSkipsEmpty() bool {
-	if x != nil {
-		return x.SkipsEmpty
-	}
-	return false
-}
-
 func (x *Source) GetAhead() *PendingWatermarks {
 	if x != nil {
 		return x.Ahead
 	}
 	return nil
+}
+
+func (x *Source) GetTrail() *Trail {
+	if x != nil {
+		return x.Trail
+	}
+	return nil
+}
+
+func (x *Source) GetStrayUs() int64 {
+	if x != nil && x.StrayUs != nil {
+		return *x.StrayUs
+	}
+	return 0
+}
+
+func (x *Source) GetHighestUs() int64 {
+	if x != nil && x.HighestUs != nil {
+		return *x.HighestUs
+	}
+	return 0
 }
 
 func (x *Source) GetMaxDelayUs() int64 {
@@ -4819,7 +4883,7 @@ type Split struct {
 	// When rows were last read, by the worker's clock, or when a short run first waited for them. 0:
 	// never, or there is no idle timeout.
 	ReadUs int64 `protobuf:"varint,18,opt,name=read_us,json=readUs,proto3" json:"read_us,omitempty"`
-	// Idle time carried over from earlier short runs, which may each end before the idle timeout.
+	// For a source that follows the clock: the idle time that is carried over from earlier short runs.
 	SilentUs int64 `protobuf:"varint,19,opt,name=silent_us,json=silentUs,proto3" json:"silent_us,omitempty"`
 	// The discovery that added it, which distinguishes it from an earlier split with the same id. 0:
 	// it has been listed since the first start.
@@ -4838,7 +4902,9 @@ type Split struct {
 	Copy       TableCopy `protobuf:"varint,480,opt,name=copy,proto3,enum=sabot.checkpoint.v1.TableCopy" json:"copy,omitempty"`
 	// The watermark of the unordered rows that have been read. It applies when they end.
 	DeferredUs *int64             `protobuf:"varint,670,opt,name=deferred_us,json=deferredUs,proto3,oneof" json:"deferred_us,omitempty"`
-	Ahead      *PendingWatermarks `protobuf:"bytes,671,opt,name=ahead,proto3" json:"ahead,omitempty"` // unset: no row is ahead of the clock
+	Ahead      *PendingWatermarks `protobuf:"bytes,671,opt,name=ahead,proto3" json:"ahead,omitempty"`                           // unset: no row is ahead of the clock
+	Trail      *Trail             `protobuf:"bytes,675,opt,name=trail,proto3" json:"trail,omitempty"`                           // unset: it has not held others back since its last row
+	StrayUs    *int64             `protobuf:"varint,676,opt,name=stray_us,json=strayUs,proto3,oneof" json:"stray_us,omitempty"` // the watermark of a lone row that is far ahead of all others, and does not count yet
 	// The segments of its reader's connectors.State, oldest first. They belong to one table, and are compacted
 	// as a partition of stage 0 that has all hashes.
 	State         []*Reference `protobuf:"bytes,690,rep,name=state,proto3" json:"state,omitempty"`
@@ -5070,6 +5136,20 @@ func (x *Split) GetAhead() *PendingWatermarks {
 		return x.Ahead
 	}
 	return nil
+}
+
+func (x *Split) GetTrail() *Trail {
+	if x != nil {
+		return x.Trail
+	}
+	return nil
+}
+
+func (x *Split) GetStrayUs() int64 {
+	if x != nil && x.StrayUs != nil {
+		return *x.StrayUs
+	}
+	return 0
 }
 
 func (x *Split) GetState() []*Reference {
@@ -6085,7 +6165,11 @@ type OperatorCounts struct {
 	Inherited     *Omission `protobuf:"bytes,306,opt,name=inherited,proto3" json:"inherited,omitempty"`
 	NextInherited *Omission `protobuf:"bytes,307,opt,name=next_inherited,json=nextInherited,proto3" json:"next_inherited,omitempty"` // replaces inherited at the next such checkpoint; unset: no change
 	// Manifests only: the last checkpoint at which rows came back that had been omitted here.
-	Repaired      uint64 `protobuf:"varint,308,opt,name=repaired,proto3" json:"repaired,omitempty"`
+	Repaired    uint64 `protobuf:"varint,308,opt,name=repaired,proto3" json:"repaired,omitempty"`
+	LateLetters int64  `protobuf:"varint,310,opt,name=late_letters,json=lateLetters,proto3" json:"late_letters,omitempty"` // the rows that both late and dead count
+	// Reports only, and only if its rows may be late or come as partial aggregates. It is indexed by input.
+	Inputs        []*InputCounts `protobuf:"bytes,311,rep,name=inputs,proto3" json:"inputs,omitempty"`
+	Undecoded     int64          `protobuf:"varint,312,opt,name=undecoded,proto3" json:"undecoded,omitempty"` // reports only: the part of dead that are source records with a bad value
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -6302,6 +6386,193 @@ func (x *OperatorCounts) GetRepaired() uint64 {
 	return 0
 }
 
+func (x *OperatorCounts) GetLateLetters() int64 {
+	if x != nil {
+		return x.LateLetters
+	}
+	return 0
+}
+
+func (x *OperatorCounts) GetInputs() []*InputCounts {
+	if x != nil {
+		return x.Inputs
+	}
+	return nil
+}
+
+func (x *OperatorCounts) GetUndecoded() int64 {
+	if x != nil {
+		return x.Undecoded
+	}
+	return 0
+}
+
+// InputCounts counts the rows of one input of an operator, for the limit on bad records.
+type InputCounts struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Rows          int64                  `protobuf:"varint,1,opt,name=rows,proto3" json:"rows,omitempty"` // a partial aggregate counts as the rows that it stands for
+	Late          int64                  `protobuf:"varint,2,opt,name=late,proto3" json:"late,omitempty"` // those that have become dead letters for being late, unless they were replayed
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *InputCounts) Reset() {
+	*x = InputCounts{}
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[57]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *InputCounts) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*InputCounts) ProtoMessage() {}
+
+func (x *InputCounts) ProtoReflect() protoreflect.Message {
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[57]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use InputCounts.ProtoReflect.Descriptor instead.
+func (*InputCounts) Descriptor() ([]byte, []int) {
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{57}
+}
+
+func (x *InputCounts) GetRows() int64 {
+	if x != nil {
+		return x.Rows
+	}
+	return 0
+}
+
+func (x *InputCounts) GetLate() int64 {
+	if x != nil {
+		return x.Late
+	}
+	return 0
+}
+
+// Trail is a timers.Trail.
+type Trail struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	WaitedUs      int64                  `protobuf:"varint,1,opt,name=waited_us,json=waitedUs,proto3" json:"waited_us,omitempty"`
+	PolledUs      int64                  `protobuf:"varint,2,opt,name=polled_us,json=polledUs,proto3" json:"polled_us,omitempty"`
+	Marks         []*TrailMark           `protobuf:"bytes,3,rep,name=marks,proto3" json:"marks,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Trail) Reset() {
+	*x = Trail{}
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[58]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Trail) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Trail) ProtoMessage() {}
+
+func (x *Trail) ProtoReflect() protoreflect.Message {
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[58]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Trail.ProtoReflect.Descriptor instead.
+func (*Trail) Descriptor() ([]byte, []int) {
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{58}
+}
+
+func (x *Trail) GetWaitedUs() int64 {
+	if x != nil {
+		return x.WaitedUs
+	}
+	return 0
+}
+
+func (x *Trail) GetPolledUs() int64 {
+	if x != nil {
+		return x.PolledUs
+	}
+	return 0
+}
+
+func (x *Trail) GetMarks() []*TrailMark {
+	if x != nil {
+		return x.Marks
+	}
+	return nil
+}
+
+type TrailMark struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	AtUs          int64                  `protobuf:"varint,1,opt,name=at_us,json=atUs,proto3" json:"at_us,omitempty"`
+	WatermarkUs   int64                  `protobuf:"varint,2,opt,name=watermark_us,json=watermarkUs,proto3" json:"watermark_us,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TrailMark) Reset() {
+	*x = TrailMark{}
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[59]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TrailMark) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TrailMark) ProtoMessage() {}
+
+func (x *TrailMark) ProtoReflect() protoreflect.Message {
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[59]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TrailMark.ProtoReflect.Descriptor instead.
+func (*TrailMark) Descriptor() ([]byte, []int) {
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{59}
+}
+
+func (x *TrailMark) GetAtUs() int64 {
+	if x != nil {
+		return x.AtUs
+	}
+	return 0
+}
+
+func (x *TrailMark) GetWatermarkUs() int64 {
+	if x != nil {
+		return x.WatermarkUs
+	}
+	return 0
+}
+
 // Omission is a connectors.Omission.
 type Omission struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -6316,7 +6587,7 @@ type Omission struct {
 
 func (x *Omission) Reset() {
 	*x = Omission{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[57]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6328,7 +6599,7 @@ func (x *Omission) String() string {
 func (*Omission) ProtoMessage() {}
 
 func (x *Omission) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[57]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6341,7 +6612,7 @@ func (x *Omission) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Omission.ProtoReflect.Descriptor instead.
 func (*Omission) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{57}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *Omission) GetRows() int64 {
@@ -6390,7 +6661,7 @@ type EnumLabel struct {
 
 func (x *EnumLabel) Reset() {
 	*x = EnumLabel{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[58]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6402,7 +6673,7 @@ func (x *EnumLabel) String() string {
 func (*EnumLabel) ProtoMessage() {}
 
 func (x *EnumLabel) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[58]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6415,7 +6686,7 @@ func (x *EnumLabel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EnumLabel.ProtoReflect.Descriptor instead.
 func (*EnumLabel) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{58}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *EnumLabel) GetType() string {
@@ -6446,7 +6717,7 @@ type FailingRows struct {
 
 func (x *FailingRows) Reset() {
 	*x = FailingRows{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[59]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6458,7 +6729,7 @@ func (x *FailingRows) String() string {
 func (*FailingRows) ProtoMessage() {}
 
 func (x *FailingRows) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[59]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6471,7 +6742,7 @@ func (x *FailingRows) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailingRows.ProtoReflect.Descriptor instead.
 func (*FailingRows) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{59}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *FailingRows) GetSince() uint64 {
@@ -6509,7 +6780,7 @@ type FailureCause struct {
 
 func (x *FailureCause) Reset() {
 	*x = FailureCause{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[60]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6521,7 +6792,7 @@ func (x *FailureCause) String() string {
 func (*FailureCause) ProtoMessage() {}
 
 func (x *FailureCause) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[60]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6534,7 +6805,7 @@ func (x *FailureCause) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FailureCause.ProtoReflect.Descriptor instead.
 func (*FailureCause) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{60}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *FailureCause) GetHash() uint32 {
@@ -6576,7 +6847,7 @@ type UnknownField struct {
 
 func (x *UnknownField) Reset() {
 	*x = UnknownField{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[61]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6588,7 +6859,7 @@ func (x *UnknownField) String() string {
 func (*UnknownField) ProtoMessage() {}
 
 func (x *UnknownField) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[61]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6601,7 +6872,7 @@ func (x *UnknownField) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UnknownField.ProtoReflect.Descriptor instead.
 func (*UnknownField) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{61}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *UnknownField) GetName() string {
@@ -6671,7 +6942,7 @@ type Report struct {
 
 func (x *Report) Reset() {
 	*x = Report{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[62]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6683,7 +6954,7 @@ func (x *Report) String() string {
 func (*Report) ProtoMessage() {}
 
 func (x *Report) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[62]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -6696,7 +6967,7 @@ func (x *Report) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Report.ProtoReflect.Descriptor instead.
 func (*Report) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{62}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *Report) GetGroup() uint32 {
@@ -6984,7 +7255,7 @@ type ReportCopy struct {
 
 func (x *ReportCopy) Reset() {
 	*x = ReportCopy{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[63]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -6996,7 +7267,7 @@ func (x *ReportCopy) String() string {
 func (*ReportCopy) ProtoMessage() {}
 
 func (x *ReportCopy) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[63]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7009,7 +7280,7 @@ func (x *ReportCopy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportCopy.ProtoReflect.Descriptor instead.
 func (*ReportCopy) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{63}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *ReportCopy) GetSource() string {
@@ -7038,7 +7309,7 @@ type ReportLog struct {
 
 func (x *ReportLog) Reset() {
 	*x = ReportLog{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[64]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[67]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7050,7 +7321,7 @@ func (x *ReportLog) String() string {
 func (*ReportLog) ProtoMessage() {}
 
 func (x *ReportLog) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[64]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[67]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7063,7 +7334,7 @@ func (x *ReportLog) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportLog.ProtoReflect.Descriptor instead.
 func (*ReportLog) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{64}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{67}
 }
 
 func (x *ReportLog) GetTable() string {
@@ -7100,7 +7371,7 @@ type LogMerge struct {
 
 func (x *LogMerge) Reset() {
 	*x = LogMerge{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[65]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[68]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7112,7 +7383,7 @@ func (x *LogMerge) String() string {
 func (*LogMerge) ProtoMessage() {}
 
 func (x *LogMerge) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[65]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[68]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7125,7 +7396,7 @@ func (x *LogMerge) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LogMerge.ProtoReflect.Descriptor instead.
 func (*LogMerge) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{65}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{68}
 }
 
 func (x *LogMerge) GetTable() string {
@@ -7177,6 +7448,8 @@ type ReportSplit struct {
 	Copying       bool                   `protobuf:"varint,480,opt,name=copying,proto3" json:"copying,omitempty"`                               // the split is the table of a mirror, and its copy is incomplete
 	DeferredUs    *int64                 `protobuf:"varint,670,opt,name=deferred_us,json=deferredUs,proto3,oneof" json:"deferred_us,omitempty"` // as in Split
 	Ahead         *PendingWatermarks     `protobuf:"bytes,671,opt,name=ahead,proto3" json:"ahead,omitempty"`                                    // as in Split
+	Trail         *Trail                 `protobuf:"bytes,675,opt,name=trail,proto3" json:"trail,omitempty"`                                    // as in Split
+	StrayUs       *int64                 `protobuf:"varint,676,opt,name=stray_us,json=strayUs,proto3,oneof" json:"stray_us,omitempty"`          // as in Split
 	ClearsState   bool                   `protobuf:"varint,691,opt,name=clears_state,json=clearsState,proto3" json:"clears_state,omitempty"`    // the references in Split.state are removed first
 	State         *Reference             `protobuf:"bytes,690,opt,name=state,proto3" json:"state,omitempty"`                                    // appended to Split.state
 	unknownFields protoimpl.UnknownFields
@@ -7185,7 +7458,7 @@ type ReportSplit struct {
 
 func (x *ReportSplit) Reset() {
 	*x = ReportSplit{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[66]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[69]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7197,7 +7470,7 @@ func (x *ReportSplit) String() string {
 func (*ReportSplit) ProtoMessage() {}
 
 func (x *ReportSplit) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[66]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[69]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7210,7 +7483,7 @@ func (x *ReportSplit) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportSplit.ProtoReflect.Descriptor instead.
 func (*ReportSplit) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{66}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{69}
 }
 
 func (x *ReportSplit) GetSource() string {
@@ -7339,6 +7612,20 @@ func (x *ReportSplit) GetAhead() *PendingWatermarks {
 	return nil
 }
 
+func (x *ReportSplit) GetTrail() *Trail {
+	if x != nil {
+		return x.Trail
+	}
+	return nil
+}
+
+func (x *ReportSplit) GetStrayUs() int64 {
+	if x != nil && x.StrayUs != nil {
+		return *x.StrayUs
+	}
+	return 0
+}
+
 func (x *ReportSplit) GetClearsState() bool {
 	if x != nil {
 		return x.ClearsState
@@ -7371,7 +7658,7 @@ type ReportPartition struct {
 
 func (x *ReportPartition) Reset() {
 	*x = ReportPartition{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[67]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[70]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7383,7 +7670,7 @@ func (x *ReportPartition) String() string {
 func (*ReportPartition) ProtoMessage() {}
 
 func (x *ReportPartition) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[67]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[70]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7396,7 +7683,7 @@ func (x *ReportPartition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportPartition.ProtoReflect.Descriptor instead.
 func (*ReportPartition) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{67}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{70}
 }
 
 func (x *ReportPartition) GetStage() uint32 {
@@ -7466,7 +7753,7 @@ type Expiry struct {
 
 func (x *Expiry) Reset() {
 	*x = Expiry{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[68]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[71]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7478,7 +7765,7 @@ func (x *Expiry) String() string {
 func (*Expiry) ProtoMessage() {}
 
 func (x *Expiry) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[68]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[71]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7491,7 +7778,7 @@ func (x *Expiry) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Expiry.ProtoReflect.Descriptor instead.
 func (*Expiry) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{68}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{71}
 }
 
 func (x *Expiry) GetTable() string {
@@ -7526,7 +7813,7 @@ type ReportOutput struct {
 
 func (x *ReportOutput) Reset() {
 	*x = ReportOutput{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[69]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[72]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7538,7 +7825,7 @@ func (x *ReportOutput) String() string {
 func (*ReportOutput) ProtoMessage() {}
 
 func (x *ReportOutput) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[69]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[72]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7551,7 +7838,7 @@ func (x *ReportOutput) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportOutput.ProtoReflect.Descriptor instead.
 func (*ReportOutput) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{69}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{72}
 }
 
 func (x *ReportOutput) GetKey() *OutputKey {
@@ -7623,7 +7910,7 @@ type SectionCompaction struct {
 
 func (x *SectionCompaction) Reset() {
 	*x = SectionCompaction{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[70]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[73]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7635,7 +7922,7 @@ func (x *SectionCompaction) String() string {
 func (*SectionCompaction) ProtoMessage() {}
 
 func (x *SectionCompaction) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[70]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[73]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7648,7 +7935,7 @@ func (x *SectionCompaction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SectionCompaction.ProtoReflect.Descriptor instead.
 func (*SectionCompaction) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{70}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{73}
 }
 
 func (x *SectionCompaction) GetOutput() *OutputKey {
@@ -7696,7 +7983,7 @@ type OutputKey struct {
 
 func (x *OutputKey) Reset() {
 	*x = OutputKey{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[71]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[74]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7708,7 +7995,7 @@ func (x *OutputKey) String() string {
 func (*OutputKey) ProtoMessage() {}
 
 func (x *OutputKey) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[71]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[74]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7721,7 +8008,7 @@ func (x *OutputKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OutputKey.ProtoReflect.Descriptor instead.
 func (*OutputKey) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{71}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{74}
 }
 
 func (x *OutputKey) GetSink() string {
@@ -7779,7 +8066,7 @@ type Replay struct {
 
 func (x *Replay) Reset() {
 	*x = Replay{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[72]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[75]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7791,7 +8078,7 @@ func (x *Replay) String() string {
 func (*Replay) ProtoMessage() {}
 
 func (x *Replay) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[72]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[75]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7804,7 +8091,7 @@ func (x *Replay) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Replay.ProtoReflect.Descriptor instead.
 func (*Replay) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{72}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{75}
 }
 
 func (x *Replay) GetRequest() uint64 {
@@ -7846,7 +8133,7 @@ type SnapshotRange struct {
 
 func (x *SnapshotRange) Reset() {
 	*x = SnapshotRange{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[73]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[76]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7858,7 +8145,7 @@ func (x *SnapshotRange) String() string {
 func (*SnapshotRange) ProtoMessage() {}
 
 func (x *SnapshotRange) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[73]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[76]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7871,7 +8158,7 @@ func (x *SnapshotRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SnapshotRange.ProtoReflect.Descriptor instead.
 func (*SnapshotRange) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{73}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{76}
 }
 
 func (x *SnapshotRange) GetFirst() uint64 {
@@ -7900,7 +8187,7 @@ type VoidOutputs struct {
 
 func (x *VoidOutputs) Reset() {
 	*x = VoidOutputs{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[74]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[77]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7912,7 +8199,7 @@ func (x *VoidOutputs) String() string {
 func (*VoidOutputs) ProtoMessage() {}
 
 func (x *VoidOutputs) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[74]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[77]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7925,7 +8212,7 @@ func (x *VoidOutputs) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VoidOutputs.ProtoReflect.Descriptor instead.
 func (*VoidOutputs) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{74}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{77}
 }
 
 func (x *VoidOutputs) GetSink() string {
@@ -7960,7 +8247,7 @@ type DeadKey struct {
 
 func (x *DeadKey) Reset() {
 	*x = DeadKey{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[75]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[78]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -7972,7 +8259,7 @@ func (x *DeadKey) String() string {
 func (*DeadKey) ProtoMessage() {}
 
 func (x *DeadKey) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[75]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[78]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -7985,7 +8272,7 @@ func (x *DeadKey) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeadKey.ProtoReflect.Descriptor instead.
 func (*DeadKey) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{75}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{78}
 }
 
 func (x *DeadKey) GetSnapshot() uint64 {
@@ -8023,7 +8310,7 @@ type Compaction struct {
 
 func (x *Compaction) Reset() {
 	*x = Compaction{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[76]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[79]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8035,7 +8322,7 @@ func (x *Compaction) String() string {
 func (*Compaction) ProtoMessage() {}
 
 func (x *Compaction) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[76]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[79]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8048,7 +8335,7 @@ func (x *Compaction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Compaction.ProtoReflect.Descriptor instead.
 func (*Compaction) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{76}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{79}
 }
 
 func (x *Compaction) GetTerm() uint64 {
@@ -8135,7 +8422,7 @@ type ToWorker struct {
 
 func (x *ToWorker) Reset() {
 	*x = ToWorker{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[77]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[80]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8147,7 +8434,7 @@ func (x *ToWorker) String() string {
 func (*ToWorker) ProtoMessage() {}
 
 func (x *ToWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[77]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[80]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8160,7 +8447,7 @@ func (x *ToWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ToWorker.ProtoReflect.Descriptor instead.
 func (*ToWorker) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{77}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{80}
 }
 
 func (x *ToWorker) GetMessage() isToWorker_Message {
@@ -8319,7 +8606,7 @@ type Steps struct {
 
 func (x *Steps) Reset() {
 	*x = Steps{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[78]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[81]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8331,7 +8618,7 @@ func (x *Steps) String() string {
 func (*Steps) ProtoMessage() {}
 
 func (x *Steps) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[78]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[81]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8344,7 +8631,7 @@ func (x *Steps) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Steps.ProtoReflect.Descriptor instead.
 func (*Steps) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{78}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{81}
 }
 
 func (x *Steps) GetLarge() bool {
@@ -8366,7 +8653,7 @@ type Round struct {
 
 func (x *Round) Reset() {
 	*x = Round{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[79]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[82]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8378,7 +8665,7 @@ func (x *Round) String() string {
 func (*Round) ProtoMessage() {}
 
 func (x *Round) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[79]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[82]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8391,7 +8678,7 @@ func (x *Round) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Round.ProtoReflect.Descriptor instead.
 func (*Round) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{79}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{82}
 }
 
 func (x *Round) GetNumber() uint64 {
@@ -8422,7 +8709,7 @@ type Assignment struct {
 
 func (x *Assignment) Reset() {
 	*x = Assignment{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[80]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[83]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8434,7 +8721,7 @@ func (x *Assignment) String() string {
 func (*Assignment) ProtoMessage() {}
 
 func (x *Assignment) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[80]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[83]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8447,7 +8734,7 @@ func (x *Assignment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Assignment.ProtoReflect.Descriptor instead.
 func (*Assignment) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{80}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{83}
 }
 
 func (x *Assignment) GetManifest() *Manifest {
@@ -8505,7 +8792,7 @@ type Snapshot struct {
 
 func (x *Snapshot) Reset() {
 	*x = Snapshot{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[81]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[84]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8517,7 +8804,7 @@ func (x *Snapshot) String() string {
 func (*Snapshot) ProtoMessage() {}
 
 func (x *Snapshot) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[81]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[84]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8530,7 +8817,7 @@ func (x *Snapshot) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Snapshot.ProtoReflect.Descriptor instead.
 func (*Snapshot) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{81}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{84}
 }
 
 func (x *Snapshot) GetTerm() uint64 {
@@ -8599,7 +8886,7 @@ type Committed struct {
 
 func (x *Committed) Reset() {
 	*x = Committed{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[82]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[85]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8611,7 +8898,7 @@ func (x *Committed) String() string {
 func (*Committed) ProtoMessage() {}
 
 func (x *Committed) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[82]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[85]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8624,7 +8911,7 @@ func (x *Committed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Committed.ProtoReflect.Descriptor instead.
 func (*Committed) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{82}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{85}
 }
 
 func (x *Committed) GetManifest() *Manifest {
@@ -8653,7 +8940,7 @@ type Notice struct {
 
 func (x *Notice) Reset() {
 	*x = Notice{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[83]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[86]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8665,7 +8952,7 @@ func (x *Notice) String() string {
 func (*Notice) ProtoMessage() {}
 
 func (x *Notice) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[83]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[86]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8678,7 +8965,7 @@ func (x *Notice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Notice.ProtoReflect.Descriptor instead.
 func (*Notice) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{83}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{86}
 }
 
 func (x *Notice) GetTerm() uint64 {
@@ -8758,7 +9045,7 @@ type ShuffleBlock struct {
 
 func (x *ShuffleBlock) Reset() {
 	*x = ShuffleBlock{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[84]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[87]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8770,7 +9057,7 @@ func (x *ShuffleBlock) String() string {
 func (*ShuffleBlock) ProtoMessage() {}
 
 func (x *ShuffleBlock) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[84]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[87]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8783,7 +9070,7 @@ func (x *ShuffleBlock) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShuffleBlock.ProtoReflect.Descriptor instead.
 func (*ShuffleBlock) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{84}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{87}
 }
 
 func (x *ShuffleBlock) GetReader() uint32 {
@@ -8835,7 +9122,7 @@ type InputProgress struct {
 
 func (x *InputProgress) Reset() {
 	*x = InputProgress{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[85]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[88]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8847,7 +9134,7 @@ func (x *InputProgress) String() string {
 func (*InputProgress) ProtoMessage() {}
 
 func (x *InputProgress) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[85]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[88]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8860,7 +9147,7 @@ func (x *InputProgress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InputProgress.ProtoReflect.Descriptor instead.
 func (*InputProgress) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{85}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{88}
 }
 
 func (x *InputProgress) GetStage() uint32 {
@@ -8912,7 +9199,7 @@ type TimeSummary struct {
 
 func (x *TimeSummary) Reset() {
 	*x = TimeSummary{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[86]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[89]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8924,7 +9211,7 @@ func (x *TimeSummary) String() string {
 func (*TimeSummary) ProtoMessage() {}
 
 func (x *TimeSummary) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[86]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[89]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -8937,7 +9224,7 @@ func (x *TimeSummary) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TimeSummary.ProtoReflect.Descriptor instead.
 func (*TimeSummary) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{86}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{89}
 }
 
 func (x *TimeSummary) GetVersion() uint64 {
@@ -8985,7 +9272,7 @@ type Consumed struct {
 
 func (x *Consumed) Reset() {
 	*x = Consumed{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[87]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[90]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -8997,7 +9284,7 @@ func (x *Consumed) String() string {
 func (*Consumed) ProtoMessage() {}
 
 func (x *Consumed) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[87]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[90]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9010,7 +9297,7 @@ func (x *Consumed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Consumed.ProtoReflect.Descriptor instead.
 func (*Consumed) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{87}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{90}
 }
 
 func (x *Consumed) GetObject() string {
@@ -9031,7 +9318,7 @@ type CompactionTask struct {
 
 func (x *CompactionTask) Reset() {
 	*x = CompactionTask{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[88]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[91]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9043,7 +9330,7 @@ func (x *CompactionTask) String() string {
 func (*CompactionTask) ProtoMessage() {}
 
 func (x *CompactionTask) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[88]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[91]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9056,7 +9343,7 @@ func (x *CompactionTask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CompactionTask.ProtoReflect.Descriptor instead.
 func (*CompactionTask) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{88}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{91}
 }
 
 func (x *CompactionTask) GetCompaction() *Compaction {
@@ -9088,7 +9375,7 @@ type Stop struct {
 
 func (x *Stop) Reset() {
 	*x = Stop{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[89]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[92]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9100,7 +9387,7 @@ func (x *Stop) String() string {
 func (*Stop) ProtoMessage() {}
 
 func (x *Stop) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[89]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[92]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9113,7 +9400,7 @@ func (x *Stop) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stop.ProtoReflect.Descriptor instead.
 func (*Stop) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{89}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{92}
 }
 
 func (x *Stop) GetReason() string {
@@ -9165,7 +9452,7 @@ type FromWorker struct {
 
 func (x *FromWorker) Reset() {
 	*x = FromWorker{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[90]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[93]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9177,7 +9464,7 @@ func (x *FromWorker) String() string {
 func (*FromWorker) ProtoMessage() {}
 
 func (x *FromWorker) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[90]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[93]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9190,7 +9477,7 @@ func (x *FromWorker) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FromWorker.ProtoReflect.Descriptor instead.
 func (*FromWorker) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{90}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{93}
 }
 
 func (x *FromWorker) GetMessage() isFromWorker_Message {
@@ -9351,7 +9638,7 @@ type Part struct {
 
 func (x *Part) Reset() {
 	*x = Part{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[91]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[94]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9363,7 +9650,7 @@ func (x *Part) String() string {
 func (*Part) ProtoMessage() {}
 
 func (x *Part) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[91]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[94]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9376,7 +9663,7 @@ func (x *Part) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Part.ProtoReflect.Descriptor instead.
 func (*Part) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{91}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{94}
 }
 
 func (x *Part) GetBody() []byte {
@@ -9403,7 +9690,7 @@ type Leave struct {
 
 func (x *Leave) Reset() {
 	*x = Leave{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[92]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[95]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9415,7 +9702,7 @@ func (x *Leave) String() string {
 func (*Leave) ProtoMessage() {}
 
 func (x *Leave) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[92]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[95]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9428,7 +9715,7 @@ func (x *Leave) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Leave.ProtoReflect.Descriptor instead.
 func (*Leave) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{92}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{95}
 }
 
 // Register announces a worker that has just connected, or whose group has failed.
@@ -9447,7 +9734,7 @@ type Register struct {
 
 func (x *Register) Reset() {
 	*x = Register{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[93]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[96]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9459,7 +9746,7 @@ func (x *Register) String() string {
 func (*Register) ProtoMessage() {}
 
 func (x *Register) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[93]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[96]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9472,7 +9759,7 @@ func (x *Register) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Register.ProtoReflect.Descriptor instead.
 func (*Register) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{93}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{96}
 }
 
 func (x *Register) GetWorker() string {
@@ -9556,7 +9843,7 @@ type Progress struct {
 
 func (x *Progress) Reset() {
 	*x = Progress{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[94]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[97]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9568,7 +9855,7 @@ func (x *Progress) String() string {
 func (*Progress) ProtoMessage() {}
 
 func (x *Progress) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[94]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[97]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9581,7 +9868,7 @@ func (x *Progress) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Progress.ProtoReflect.Descriptor instead.
 func (*Progress) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{94}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{97}
 }
 
 func (x *Progress) GetGeneration() uint64 {
@@ -9721,7 +10008,7 @@ type Backlog struct {
 
 func (x *Backlog) Reset() {
 	*x = Backlog{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[95]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[98]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9733,7 +10020,7 @@ func (x *Backlog) String() string {
 func (*Backlog) ProtoMessage() {}
 
 func (x *Backlog) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[95]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[98]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9746,7 +10033,7 @@ func (x *Backlog) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Backlog.ProtoReflect.Descriptor instead.
 func (*Backlog) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{95}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{98}
 }
 
 func (x *Backlog) GetOperator() string {
@@ -9772,15 +10059,17 @@ type Rejection struct {
 	Cause    Rejection_Cause `protobuf:"varint,3,opt,name=cause,proto3,enum=sabot.checkpoint.v1.Rejection_Cause" json:"cause,omitempty"`
 	// For DROPPED_COLUMN, it is empty until a start has described the table. For CHANGED_TABLE, it is
 	// empty if the change concerns all columns.
-	Column        string `protobuf:"bytes,4,opt,name=column,proto3" json:"column,omitempty"`
-	Change        string `protobuf:"bytes,5,opt,name=change,proto3" json:"change,omitempty"` // what has happened to a captured table, without the remedy in error; may be empty
+	Column string `protobuf:"bytes,4,opt,name=column,proto3" json:"column,omitempty"`
+	Change string `protobuf:"bytes,5,opt,name=change,proto3" json:"change,omitempty"` // what has happened to a captured table, without the remedy in error; may be empty
+	// Set if too many records are bad. A corrected input is then a remedy, unless the job has read on.
+	BadRecords    Rejection_BadRecords `protobuf:"varint,6,opt,name=bad_records,json=badRecords,proto3,enum=sabot.checkpoint.v1.Rejection_BadRecords" json:"bad_records,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Rejection) Reset() {
 	*x = Rejection{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[96]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[99]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9792,7 +10081,7 @@ func (x *Rejection) String() string {
 func (*Rejection) ProtoMessage() {}
 
 func (x *Rejection) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[96]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[99]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9805,7 +10094,7 @@ func (x *Rejection) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Rejection.ProtoReflect.Descriptor instead.
 func (*Rejection) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{96}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{99}
 }
 
 func (x *Rejection) GetOperator() string {
@@ -9843,6 +10132,13 @@ func (x *Rejection) GetChange() string {
 	return ""
 }
 
+func (x *Rejection) GetBadRecords() Rejection_BadRecords {
+	if x != nil {
+		return x.BadRecords
+	}
+	return Rejection_NONE
+}
+
 // Load describes the throughput of a worker's group. Workers send it about once a second. It serves
 // status and the division of work, and does not affect correctness.
 type Load struct {
@@ -9867,7 +10163,7 @@ type Load struct {
 
 func (x *Load) Reset() {
 	*x = Load{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[97]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[100]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9879,7 +10175,7 @@ func (x *Load) String() string {
 func (*Load) ProtoMessage() {}
 
 func (x *Load) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[97]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[100]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -9892,7 +10188,7 @@ func (x *Load) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Load.ProtoReflect.Descriptor instead.
 func (*Load) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{97}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{100}
 }
 
 func (x *Load) GetSplits() []*SplitLoad {
@@ -9985,7 +10281,7 @@ type RetainedLog struct {
 
 func (x *RetainedLog) Reset() {
 	*x = RetainedLog{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[98]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[101]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -9997,7 +10293,7 @@ func (x *RetainedLog) String() string {
 func (*RetainedLog) ProtoMessage() {}
 
 func (x *RetainedLog) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[98]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[101]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10010,7 +10306,7 @@ func (x *RetainedLog) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RetainedLog.ProtoReflect.Descriptor instead.
 func (*RetainedLog) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{98}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{101}
 }
 
 func (x *RetainedLog) GetSource() string {
@@ -10053,7 +10349,7 @@ type KeySample struct {
 
 func (x *KeySample) Reset() {
 	*x = KeySample{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[99]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[102]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10065,7 +10361,7 @@ func (x *KeySample) String() string {
 func (*KeySample) ProtoMessage() {}
 
 func (x *KeySample) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[99]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[102]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10078,7 +10374,7 @@ func (x *KeySample) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeySample.ProtoReflect.Descriptor instead.
 func (*KeySample) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{99}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{102}
 }
 
 func (x *KeySample) GetStage() uint32 {
@@ -10114,7 +10410,7 @@ type KeyShare struct {
 
 func (x *KeyShare) Reset() {
 	*x = KeyShare{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[100]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[103]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10126,7 +10422,7 @@ func (x *KeyShare) String() string {
 func (*KeyShare) ProtoMessage() {}
 
 func (x *KeyShare) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[100]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[103]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10139,7 +10435,7 @@ func (x *KeyShare) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use KeyShare.ProtoReflect.Descriptor instead.
 func (*KeyShare) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{100}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{103}
 }
 
 func (x *KeyShare) GetHash() uint64 {
@@ -10177,7 +10473,7 @@ type Outage struct {
 
 func (x *Outage) Reset() {
 	*x = Outage{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[101]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[104]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10189,7 +10485,7 @@ func (x *Outage) String() string {
 func (*Outage) ProtoMessage() {}
 
 func (x *Outage) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[101]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[104]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10202,7 +10498,7 @@ func (x *Outage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Outage.ProtoReflect.Descriptor instead.
 func (*Outage) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{101}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{104}
 }
 
 func (x *Outage) GetName() string {
@@ -10258,7 +10554,7 @@ type SplitLoad struct {
 
 func (x *SplitLoad) Reset() {
 	*x = SplitLoad{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[102]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[105]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10270,7 +10566,7 @@ func (x *SplitLoad) String() string {
 func (*SplitLoad) ProtoMessage() {}
 
 func (x *SplitLoad) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[102]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[105]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10283,7 +10579,7 @@ func (x *SplitLoad) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SplitLoad.ProtoReflect.Descriptor instead.
 func (*SplitLoad) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{102}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{105}
 }
 
 func (x *SplitLoad) GetSource() string {
@@ -10371,7 +10667,7 @@ type LaneLoad struct {
 
 func (x *LaneLoad) Reset() {
 	*x = LaneLoad{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[103]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[106]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10383,7 +10679,7 @@ func (x *LaneLoad) String() string {
 func (*LaneLoad) ProtoMessage() {}
 
 func (x *LaneLoad) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[103]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[106]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10396,7 +10692,7 @@ func (x *LaneLoad) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LaneLoad.ProtoReflect.Descriptor instead.
 func (*LaneLoad) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{103}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{106}
 }
 
 func (x *LaneLoad) GetStage() uint32 {
@@ -10495,7 +10791,7 @@ type OperatorLoad struct {
 
 func (x *OperatorLoad) Reset() {
 	*x = OperatorLoad{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[104]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[107]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10507,7 +10803,7 @@ func (x *OperatorLoad) String() string {
 func (*OperatorLoad) ProtoMessage() {}
 
 func (x *OperatorLoad) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[104]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[107]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10520,7 +10816,7 @@ func (x *OperatorLoad) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OperatorLoad.ProtoReflect.Descriptor instead.
 func (*OperatorLoad) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{104}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{107}
 }
 
 func (x *OperatorLoad) GetName() string {
@@ -10549,7 +10845,7 @@ type Failed struct {
 
 func (x *Failed) Reset() {
 	*x = Failed{}
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[105]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[108]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -10561,7 +10857,7 @@ func (x *Failed) String() string {
 func (*Failed) ProtoMessage() {}
 
 func (x *Failed) ProtoReflect() protoreflect.Message {
-	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[105]
+	mi := &file_checkpoint_pb_checkpoint_proto_msgTypes[108]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -10574,7 +10870,7 @@ func (x *Failed) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Failed.ProtoReflect.Descriptor instead.
 func (*Failed) Descriptor() ([]byte, []int) {
-	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{105}
+	return file_checkpoint_pb_checkpoint_proto_rawDescGZIP(), []int{108}
 }
 
 func (x *Failed) GetError() string {
@@ -10991,7 +11287,8 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\x06Object\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x12\n" +
 	"\x04size\x18\x02 \x01(\x03R\x04size\x12\x16\n" +
-	"\x06inline\x18\x03 \x01(\fR\x06inline\"\xba\t\n" +
+	"\x06inline\x18\x03 \x01(\fR\x06inline\"\xb5\n" +
+	"\n" +
 	"\x06Source\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06schema\x18\x02 \x01(\fR\x06schema\x122\n" +
@@ -11029,13 +11326,17 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\tpresences\x18\xac\x02 \x03(\v2#.sabot.checkpoint.v1.ColumnPresenceR\tpresences\x129\n" +
 	"\aschemas\x18\xad\x02 \x03(\v2\x1e.sabot.checkpoint.v1.SchemaUseR\aschemas\x12%\n" +
 	"\x0ecaught_up_term\x18\xcc\x03 \x01(\x04R\fcaughtUpTerm\x12\x1d\n" +
-	"\ttruncated\x18\x9e\x05 \x01(\bR\ttruncated\x12 \n" +
-	"\vskips_empty\x18\x9f\x05 \x01(\bR\n" +
-	"skipsEmpty\x12=\n" +
-	"\x05ahead\x18\xa0\x05 \x01(\v2&.sabot.checkpoint.v1.PendingWatermarksR\x05ahead\x12!\n" +
+	"\ttruncated\x18\x9e\x05 \x01(\bR\ttruncated\x12=\n" +
+	"\x05ahead\x18\xa0\x05 \x01(\v2&.sabot.checkpoint.v1.PendingWatermarksR\x05ahead\x121\n" +
+	"\x05trail\x18\xa3\x05 \x01(\v2\x1a.sabot.checkpoint.v1.TrailR\x05trail\x12\x1f\n" +
+	"\bstray_us\x18\xa4\x05 \x01(\x03H\x00R\astrayUs\x88\x01\x01\x12#\n" +
+	"\n" +
+	"highest_us\x18\xa5\x05 \x01(\x03H\x01R\thighestUs\x88\x01\x01\x12!\n" +
 	"\fmax_delay_us\x18\xa1\x05 \x01(\x03R\n" +
 	"maxDelayUs\x12\x1b\n" +
-	"\bversions\x18\xa2\x05 \x01(\bR\bversions\"7\n" +
+	"\bversions\x18\xa2\x05 \x01(\bR\bversionsB\v\n" +
+	"\t_stray_usB\r\n" +
+	"\v_highest_usJ\x06\b\x9f\x05\x10\xa0\x05\"7\n" +
 	"\tSchemaUse\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x16\n" +
 	"\x06digest\x18\x02 \x01(\x06R\x06digest\"\x8a\x01\n" +
@@ -11048,7 +11349,7 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\x03ids\x18\x01 \x01(\v2\x1c.sabot.checkpoint.v1.SectionR\x03ids\x12\x12\n" +
 	"\x04gone\x18\x02 \x03(\tR\x04gone\x12\x1f\n" +
 	"\vindex_bytes\x18< \x01(\rR\n" +
-	"indexBytes\"\xe5\x06\n" +
+	"indexBytes\"\xc6\a\n" +
 	"\x05Split\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x18\n" +
 	"\aversion\x18\x02 \x01(\tR\aversion\x12\x14\n" +
@@ -11080,9 +11381,12 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\x04copy\x18\xe0\x03 \x01(\x0e2\x1e.sabot.checkpoint.v1.TableCopyR\x04copy\x12%\n" +
 	"\vdeferred_us\x18\x9e\x05 \x01(\x03H\x00R\n" +
 	"deferredUs\x88\x01\x01\x12=\n" +
-	"\x05ahead\x18\x9f\x05 \x01(\v2&.sabot.checkpoint.v1.PendingWatermarksR\x05ahead\x125\n" +
+	"\x05ahead\x18\x9f\x05 \x01(\v2&.sabot.checkpoint.v1.PendingWatermarksR\x05ahead\x121\n" +
+	"\x05trail\x18\xa3\x05 \x01(\v2\x1a.sabot.checkpoint.v1.TrailR\x05trail\x12\x1f\n" +
+	"\bstray_us\x18\xa4\x05 \x01(\x03H\x01R\astrayUs\x88\x01\x01\x125\n" +
 	"\x05state\x18\xb2\x05 \x03(\v2\x1e.sabot.checkpoint.v1.ReferenceR\x05stateB\x0e\n" +
-	"\f_deferred_us\"G\n" +
+	"\f_deferred_usB\v\n" +
+	"\t_stray_us\"G\n" +
 	"\x11PendingWatermarks\x12\x19\n" +
 	"\bfirst_us\x18\x01 \x01(\x03R\afirstUs\x12\x17\n" +
 	"\alast_us\x18\x02 \x01(\x03R\x06lastUs\"\x87\x01\n" +
@@ -11172,7 +11476,7 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\x05group\x18\x04 \x01(\rR\x05group\x12\x14\n" +
 	"\x05range\x18\x05 \x01(\tR\x05range\x12\x19\n" +
 	"\achanges\x18\xe6\x01 \x01(\bR\achanges\x12\x13\n" +
-	"\x04held\x18\xe7\x01 \x01(\bR\x04held\"\xaa\b\n" +
+	"\x04held\x18\xe7\x01 \x01(\bR\x04held\"\xa8\t\n" +
 	"\x0eOperatorCounts\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x17\n" +
 	"\arows_in\x18\x02 \x01(\x03R\x06rowsIn\x12\x19\n" +
@@ -11202,12 +11506,25 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\x04gaps\x18\xb1\x02 \x01(\x03R\x04gaps\x12<\n" +
 	"\tinherited\x18\xb2\x02 \x01(\v2\x1d.sabot.checkpoint.v1.OmissionR\tinherited\x12E\n" +
 	"\x0enext_inherited\x18\xb3\x02 \x01(\v2\x1d.sabot.checkpoint.v1.OmissionR\rnextInherited\x12\x1b\n" +
-	"\brepaired\x18\xb4\x02 \x01(\x04R\brepairedB\f\n" +
+	"\brepaired\x18\xb4\x02 \x01(\x04R\brepaired\x12\"\n" +
+	"\flate_letters\x18\xb6\x02 \x01(\x03R\vlateLetters\x129\n" +
+	"\x06inputs\x18\xb7\x02 \x03(\v2 .sabot.checkpoint.v1.InputCountsR\x06inputs\x12\x1d\n" +
+	"\tundecoded\x18\xb8\x02 \x01(\x03R\tundecodedB\f\n" +
 	"\n" +
 	"_latest_usB\f\n" +
 	"\n" +
 	"_closed_usB\x14\n" +
-	"\x12_rejected_in_a_row\"|\n" +
+	"\x12_rejected_in_a_row\"5\n" +
+	"\vInputCounts\x12\x12\n" +
+	"\x04rows\x18\x01 \x01(\x03R\x04rows\x12\x12\n" +
+	"\x04late\x18\x02 \x01(\x03R\x04late\"w\n" +
+	"\x05Trail\x12\x1b\n" +
+	"\twaited_us\x18\x01 \x01(\x03R\bwaitedUs\x12\x1b\n" +
+	"\tpolled_us\x18\x02 \x01(\x03R\bpolledUs\x124\n" +
+	"\x05marks\x18\x03 \x03(\v2\x1e.sabot.checkpoint.v1.TrailMarkR\x05marks\"C\n" +
+	"\tTrailMark\x12\x13\n" +
+	"\x05at_us\x18\x01 \x01(\x03R\x04atUs\x12!\n" +
+	"\fwatermark_us\x18\x02 \x01(\x03R\vwatermarkUs\"|\n" +
 	"\bOmission\x12\x12\n" +
 	"\x04rows\x18\x01 \x01(\x03R\x04rows\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x12\n" +
@@ -11293,7 +11610,7 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\x05table\x18\x01 \x01(\tR\x05table\x12\x14\n" +
 	"\x05first\x18\x02 \x01(\rR\x05first\x12\x14\n" +
 	"\x05count\x18\x03 \x01(\rR\x05count\x124\n" +
-	"\x06result\x18\x04 \x01(\v2\x1c.sabot.checkpoint.v1.SectionR\x06result\"\xf8\x04\n" +
+	"\x06result\x18\x04 \x01(\v2\x1c.sabot.checkpoint.v1.SectionR\x06result\"\xd9\x05\n" +
 	"\vReportSplit\x12\x16\n" +
 	"\x06source\x18\x01 \x01(\tR\x06source\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\tR\x02id\x12\x1a\n" +
@@ -11314,10 +11631,13 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\acopying\x18\xe0\x03 \x01(\bR\acopying\x12%\n" +
 	"\vdeferred_us\x18\x9e\x05 \x01(\x03H\x00R\n" +
 	"deferredUs\x88\x01\x01\x12=\n" +
-	"\x05ahead\x18\x9f\x05 \x01(\v2&.sabot.checkpoint.v1.PendingWatermarksR\x05ahead\x12\"\n" +
+	"\x05ahead\x18\x9f\x05 \x01(\v2&.sabot.checkpoint.v1.PendingWatermarksR\x05ahead\x121\n" +
+	"\x05trail\x18\xa3\x05 \x01(\v2\x1a.sabot.checkpoint.v1.TrailR\x05trail\x12\x1f\n" +
+	"\bstray_us\x18\xa4\x05 \x01(\x03H\x01R\astrayUs\x88\x01\x01\x12\"\n" +
 	"\fclears_state\x18\xb3\x05 \x01(\bR\vclearsState\x125\n" +
 	"\x05state\x18\xb2\x05 \x01(\v2\x1e.sabot.checkpoint.v1.ReferenceR\x05stateB\x0e\n" +
-	"\f_deferred_us\"\xaa\x02\n" +
+	"\f_deferred_usB\v\n" +
+	"\t_stray_us\"\xaa\x02\n" +
 	"\x0fReportPartition\x12\x14\n" +
 	"\x05stage\x18\x01 \x01(\rR\x05stage\x12\x0e\n" +
 	"\x02lo\x18\x02 \x01(\x04R\x02lo\x12\x0e\n" +
@@ -11515,13 +11835,15 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\x06replan\x18\xe0\x03 \x01(\bR\x06replan\"<\n" +
 	"\aBacklog\x12\x1a\n" +
 	"\boperator\x18\x01 \x01(\tR\boperator\x12\x15\n" +
-	"\x06age_ms\x18\x02 \x01(\x03R\x05ageMs\"\xa7\x03\n" +
+	"\x06age_ms\x18\x02 \x01(\x03R\x05ageMs\"\xa7\x04\n" +
 	"\tRejection\x12\x1a\n" +
 	"\boperator\x18\x01 \x01(\tR\boperator\x12\x14\n" +
 	"\x05error\x18\x02 \x01(\tR\x05error\x12:\n" +
 	"\x05cause\x18\x03 \x01(\x0e2$.sabot.checkpoint.v1.Rejection.CauseR\x05cause\x12\x16\n" +
 	"\x06column\x18\x04 \x01(\tR\x06column\x12\x16\n" +
-	"\x06change\x18\x05 \x01(\tR\x06change\"\xfb\x01\n" +
+	"\x06change\x18\x05 \x01(\tR\x06change\x12J\n" +
+	"\vbad_records\x18\x06 \x01(\x0e2).sabot.checkpoint.v1.Rejection.BadRecordsR\n" +
+	"badRecords\"\xfb\x01\n" +
 	"\x05Cause\x12\f\n" +
 	"\bOPERATOR\x10\x00\x12\x0f\n" +
 	"\vDESTINATION\x10\x01\x12\x17\n" +
@@ -11539,7 +11861,12 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\x12\x11\n" +
 	"\rDAMAGED_STATE\x10\v\x12\x16\n" +
 	"\x12CHANGED_DEFINITION\x10\f\x12\x10\n" +
-	"\fOMITTED_ROWS\x10\r\"\xf8\x03\n" +
+	"\fOMITTED_ROWS\x10\r\"2\n" +
+	"\n" +
+	"BadRecords\x12\b\n" +
+	"\x04NONE\x10\x00\x12\f\n" +
+	"\bOF_INPUT\x10\x01\x12\f\n" +
+	"\bOF_QUERY\x10\x02\"\xf8\x03\n" +
 	"\x04Load\x126\n" +
 	"\x06splits\x18\x01 \x03(\v2\x1e.sabot.checkpoint.v1.SplitLoadR\x06splits\x123\n" +
 	"\x05lanes\x18\x02 \x03(\v2\x1d.sabot.checkpoint.v1.LaneLoadR\x05lanes\x12%\n" +
@@ -11641,8 +11968,8 @@ func file_checkpoint_pb_checkpoint_proto_rawDescGZIP() []byte {
 	return file_checkpoint_pb_checkpoint_proto_rawDescData
 }
 
-var file_checkpoint_pb_checkpoint_proto_enumTypes = make([]protoimpl.EnumInfo, 6)
-var file_checkpoint_pb_checkpoint_proto_msgTypes = make([]protoimpl.MessageInfo, 110)
+var file_checkpoint_pb_checkpoint_proto_enumTypes = make([]protoimpl.EnumInfo, 7)
+var file_checkpoint_pb_checkpoint_proto_msgTypes = make([]protoimpl.MessageInfo, 113)
 var file_checkpoint_pb_checkpoint_proto_goTypes = []any{
 	(Evolution)(0),            // 0: sabot.checkpoint.v1.Evolution
 	(Role)(0),                 // 1: sabot.checkpoint.v1.Role
@@ -11650,286 +11977,296 @@ var file_checkpoint_pb_checkpoint_proto_goTypes = []any{
 	(TableCopy)(0),            // 3: sabot.checkpoint.v1.TableCopy
 	(Incident_Kind)(0),        // 4: sabot.checkpoint.v1.Incident.Kind
 	(Rejection_Cause)(0),      // 5: sabot.checkpoint.v1.Rejection.Cause
-	(*Manifest)(nil),          // 6: sabot.checkpoint.v1.Manifest
-	(*Advice)(nil),            // 7: sabot.checkpoint.v1.Advice
-	(*Result)(nil),            // 8: sabot.checkpoint.v1.Result
-	(*ResultFailure)(nil),     // 9: sabot.checkpoint.v1.ResultFailure
-	(*Losses)(nil),            // 10: sabot.checkpoint.v1.Losses
-	(*RequiredInput)(nil),     // 11: sabot.checkpoint.v1.RequiredInput
-	(*Instance)(nil),          // 12: sabot.checkpoint.v1.Instance
-	(*Outcome)(nil),           // 13: sabot.checkpoint.v1.Outcome
-	(*Resource)(nil),          // 14: sabot.checkpoint.v1.Resource
-	(*Build)(nil),             // 15: sabot.checkpoint.v1.Build
-	(*Swap)(nil),              // 16: sabot.checkpoint.v1.Swap
-	(*Backfill)(nil),          // 17: sabot.checkpoint.v1.Backfill
-	(*HashRange)(nil),         // 18: sabot.checkpoint.v1.HashRange
-	(*HeldRows)(nil),          // 19: sabot.checkpoint.v1.HeldRows
-	(*EarlierView)(nil),       // 20: sabot.checkpoint.v1.EarlierView
-	(*Definition)(nil),        // 21: sabot.checkpoint.v1.Definition
-	(*DefinitionRef)(nil),     // 22: sabot.checkpoint.v1.DefinitionRef
-	(*ObsoleteManifest)(nil),  // 23: sabot.checkpoint.v1.ObsoleteManifest
-	(*SinkRecord)(nil),        // 24: sabot.checkpoint.v1.SinkRecord
-	(*Recovery)(nil),          // 25: sabot.checkpoint.v1.Recovery
-	(*Damage)(nil),            // 26: sabot.checkpoint.v1.Damage
-	(*OpenTransaction)(nil),   // 27: sabot.checkpoint.v1.OpenTransaction
-	(*ViewLog)(nil),           // 28: sabot.checkpoint.v1.ViewLog
-	(*LogPiece)(nil),          // 29: sabot.checkpoint.v1.LogPiece
-	(*Suspended)(nil),         // 30: sabot.checkpoint.v1.Suspended
-	(*Incident)(nil),          // 31: sabot.checkpoint.v1.Incident
-	(*Failures)(nil),          // 32: sabot.checkpoint.v1.Failures
-	(*LatestRows)(nil),        // 33: sabot.checkpoint.v1.LatestRows
-	(*DisplayRow)(nil),        // 34: sabot.checkpoint.v1.DisplayRow
-	(*Described)(nil),         // 35: sabot.checkpoint.v1.Described
-	(*History)(nil),           // 36: sabot.checkpoint.v1.History
-	(*Sample)(nil),            // 37: sabot.checkpoint.v1.Sample
-	(*SnapshotTimes)(nil),     // 38: sabot.checkpoint.v1.SnapshotTimes
-	(*Table)(nil),             // 39: sabot.checkpoint.v1.Table
-	(*SharedGroups)(nil),      // 40: sabot.checkpoint.v1.SharedGroups
-	(*Term)(nil),              // 41: sabot.checkpoint.v1.Term
-	(*Timer)(nil),             // 42: sabot.checkpoint.v1.Timer
-	(*Column)(nil),            // 43: sabot.checkpoint.v1.Column
-	(*Aggregate)(nil),         // 44: sabot.checkpoint.v1.Aggregate
-	(*Pin)(nil),               // 45: sabot.checkpoint.v1.Pin
-	(*Object)(nil),            // 46: sabot.checkpoint.v1.Object
-	(*Source)(nil),            // 47: sabot.checkpoint.v1.Source
-	(*SchemaUse)(nil),         // 48: sabot.checkpoint.v1.SchemaUse
-	(*ColumnPresence)(nil),    // 49: sabot.checkpoint.v1.ColumnPresence
-	(*Archive)(nil),           // 50: sabot.checkpoint.v1.Archive
-	(*Split)(nil),             // 51: sabot.checkpoint.v1.Split
-	(*PendingWatermarks)(nil), // 52: sabot.checkpoint.v1.PendingWatermarks
-	(*Stage)(nil),             // 53: sabot.checkpoint.v1.Stage
-	(*Partition)(nil),         // 54: sabot.checkpoint.v1.Partition
-	(*Reference)(nil),         // 55: sabot.checkpoint.v1.Reference
-	(*Group)(nil),             // 56: sabot.checkpoint.v1.Group
-	(*Output)(nil),            // 57: sabot.checkpoint.v1.Output
-	(*OutputFailure)(nil),     // 58: sabot.checkpoint.v1.OutputFailure
-	(*FailedOutput)(nil),      // 59: sabot.checkpoint.v1.FailedOutput
-	(*Section)(nil),           // 60: sabot.checkpoint.v1.Section
-	(*DeadSection)(nil),       // 61: sabot.checkpoint.v1.DeadSection
-	(*OperatorCounts)(nil),    // 62: sabot.checkpoint.v1.OperatorCounts
-	(*Omission)(nil),          // 63: sabot.checkpoint.v1.Omission
-	(*EnumLabel)(nil),         // 64: sabot.checkpoint.v1.EnumLabel
-	(*FailingRows)(nil),       // 65: sabot.checkpoint.v1.FailingRows
-	(*FailureCause)(nil),      // 66: sabot.checkpoint.v1.FailureCause
-	(*UnknownField)(nil),      // 67: sabot.checkpoint.v1.UnknownField
-	(*Report)(nil),            // 68: sabot.checkpoint.v1.Report
-	(*ReportCopy)(nil),        // 69: sabot.checkpoint.v1.ReportCopy
-	(*ReportLog)(nil),         // 70: sabot.checkpoint.v1.ReportLog
-	(*LogMerge)(nil),          // 71: sabot.checkpoint.v1.LogMerge
-	(*ReportSplit)(nil),       // 72: sabot.checkpoint.v1.ReportSplit
-	(*ReportPartition)(nil),   // 73: sabot.checkpoint.v1.ReportPartition
-	(*Expiry)(nil),            // 74: sabot.checkpoint.v1.Expiry
-	(*ReportOutput)(nil),      // 75: sabot.checkpoint.v1.ReportOutput
-	(*SectionCompaction)(nil), // 76: sabot.checkpoint.v1.SectionCompaction
-	(*OutputKey)(nil),         // 77: sabot.checkpoint.v1.OutputKey
-	(*Replay)(nil),            // 78: sabot.checkpoint.v1.Replay
-	(*SnapshotRange)(nil),     // 79: sabot.checkpoint.v1.SnapshotRange
-	(*VoidOutputs)(nil),       // 80: sabot.checkpoint.v1.VoidOutputs
-	(*DeadKey)(nil),           // 81: sabot.checkpoint.v1.DeadKey
-	(*Compaction)(nil),        // 82: sabot.checkpoint.v1.Compaction
-	(*ToWorker)(nil),          // 83: sabot.checkpoint.v1.ToWorker
-	(*Steps)(nil),             // 84: sabot.checkpoint.v1.Steps
-	(*Round)(nil),             // 85: sabot.checkpoint.v1.Round
-	(*Assignment)(nil),        // 86: sabot.checkpoint.v1.Assignment
-	(*Snapshot)(nil),          // 87: sabot.checkpoint.v1.Snapshot
-	(*Committed)(nil),         // 88: sabot.checkpoint.v1.Committed
-	(*Notice)(nil),            // 89: sabot.checkpoint.v1.Notice
-	(*ShuffleBlock)(nil),      // 90: sabot.checkpoint.v1.ShuffleBlock
-	(*InputProgress)(nil),     // 91: sabot.checkpoint.v1.InputProgress
-	(*TimeSummary)(nil),       // 92: sabot.checkpoint.v1.TimeSummary
-	(*Consumed)(nil),          // 93: sabot.checkpoint.v1.Consumed
-	(*CompactionTask)(nil),    // 94: sabot.checkpoint.v1.CompactionTask
-	(*Stop)(nil),              // 95: sabot.checkpoint.v1.Stop
-	(*FromWorker)(nil),        // 96: sabot.checkpoint.v1.FromWorker
-	(*Part)(nil),              // 97: sabot.checkpoint.v1.Part
-	(*Leave)(nil),             // 98: sabot.checkpoint.v1.Leave
-	(*Register)(nil),          // 99: sabot.checkpoint.v1.Register
-	(*Progress)(nil),          // 100: sabot.checkpoint.v1.Progress
-	(*Backlog)(nil),           // 101: sabot.checkpoint.v1.Backlog
-	(*Rejection)(nil),         // 102: sabot.checkpoint.v1.Rejection
-	(*Load)(nil),              // 103: sabot.checkpoint.v1.Load
-	(*RetainedLog)(nil),       // 104: sabot.checkpoint.v1.RetainedLog
-	(*KeySample)(nil),         // 105: sabot.checkpoint.v1.KeySample
-	(*KeyShare)(nil),          // 106: sabot.checkpoint.v1.KeyShare
-	(*Outage)(nil),            // 107: sabot.checkpoint.v1.Outage
-	(*SplitLoad)(nil),         // 108: sabot.checkpoint.v1.SplitLoad
-	(*LaneLoad)(nil),          // 109: sabot.checkpoint.v1.LaneLoad
-	(*OperatorLoad)(nil),      // 110: sabot.checkpoint.v1.OperatorLoad
-	(*Failed)(nil),            // 111: sabot.checkpoint.v1.Failed
-	nil,                       // 112: sabot.checkpoint.v1.HeldRows.IndexesEntry
-	nil,                       // 113: sabot.checkpoint.v1.Definition.SchemasEntry
-	nil,                       // 114: sabot.checkpoint.v1.Report.CaughtUpEntry
-	nil,                       // 115: sabot.checkpoint.v1.Register.ListenersEntry
+	(Rejection_BadRecords)(0), // 6: sabot.checkpoint.v1.Rejection.BadRecords
+	(*Manifest)(nil),          // 7: sabot.checkpoint.v1.Manifest
+	(*Advice)(nil),            // 8: sabot.checkpoint.v1.Advice
+	(*Result)(nil),            // 9: sabot.checkpoint.v1.Result
+	(*ResultFailure)(nil),     // 10: sabot.checkpoint.v1.ResultFailure
+	(*Losses)(nil),            // 11: sabot.checkpoint.v1.Losses
+	(*RequiredInput)(nil),     // 12: sabot.checkpoint.v1.RequiredInput
+	(*Instance)(nil),          // 13: sabot.checkpoint.v1.Instance
+	(*Outcome)(nil),           // 14: sabot.checkpoint.v1.Outcome
+	(*Resource)(nil),          // 15: sabot.checkpoint.v1.Resource
+	(*Build)(nil),             // 16: sabot.checkpoint.v1.Build
+	(*Swap)(nil),              // 17: sabot.checkpoint.v1.Swap
+	(*Backfill)(nil),          // 18: sabot.checkpoint.v1.Backfill
+	(*HashRange)(nil),         // 19: sabot.checkpoint.v1.HashRange
+	(*HeldRows)(nil),          // 20: sabot.checkpoint.v1.HeldRows
+	(*EarlierView)(nil),       // 21: sabot.checkpoint.v1.EarlierView
+	(*Definition)(nil),        // 22: sabot.checkpoint.v1.Definition
+	(*DefinitionRef)(nil),     // 23: sabot.checkpoint.v1.DefinitionRef
+	(*ObsoleteManifest)(nil),  // 24: sabot.checkpoint.v1.ObsoleteManifest
+	(*SinkRecord)(nil),        // 25: sabot.checkpoint.v1.SinkRecord
+	(*Recovery)(nil),          // 26: sabot.checkpoint.v1.Recovery
+	(*Damage)(nil),            // 27: sabot.checkpoint.v1.Damage
+	(*OpenTransaction)(nil),   // 28: sabot.checkpoint.v1.OpenTransaction
+	(*ViewLog)(nil),           // 29: sabot.checkpoint.v1.ViewLog
+	(*LogPiece)(nil),          // 30: sabot.checkpoint.v1.LogPiece
+	(*Suspended)(nil),         // 31: sabot.checkpoint.v1.Suspended
+	(*Incident)(nil),          // 32: sabot.checkpoint.v1.Incident
+	(*Failures)(nil),          // 33: sabot.checkpoint.v1.Failures
+	(*LatestRows)(nil),        // 34: sabot.checkpoint.v1.LatestRows
+	(*DisplayRow)(nil),        // 35: sabot.checkpoint.v1.DisplayRow
+	(*Described)(nil),         // 36: sabot.checkpoint.v1.Described
+	(*History)(nil),           // 37: sabot.checkpoint.v1.History
+	(*Sample)(nil),            // 38: sabot.checkpoint.v1.Sample
+	(*SnapshotTimes)(nil),     // 39: sabot.checkpoint.v1.SnapshotTimes
+	(*Table)(nil),             // 40: sabot.checkpoint.v1.Table
+	(*SharedGroups)(nil),      // 41: sabot.checkpoint.v1.SharedGroups
+	(*Term)(nil),              // 42: sabot.checkpoint.v1.Term
+	(*Timer)(nil),             // 43: sabot.checkpoint.v1.Timer
+	(*Column)(nil),            // 44: sabot.checkpoint.v1.Column
+	(*Aggregate)(nil),         // 45: sabot.checkpoint.v1.Aggregate
+	(*Pin)(nil),               // 46: sabot.checkpoint.v1.Pin
+	(*Object)(nil),            // 47: sabot.checkpoint.v1.Object
+	(*Source)(nil),            // 48: sabot.checkpoint.v1.Source
+	(*SchemaUse)(nil),         // 49: sabot.checkpoint.v1.SchemaUse
+	(*ColumnPresence)(nil),    // 50: sabot.checkpoint.v1.ColumnPresence
+	(*Archive)(nil),           // 51: sabot.checkpoint.v1.Archive
+	(*Split)(nil),             // 52: sabot.checkpoint.v1.Split
+	(*PendingWatermarks)(nil), // 53: sabot.checkpoint.v1.PendingWatermarks
+	(*Stage)(nil),             // 54: sabot.checkpoint.v1.Stage
+	(*Partition)(nil),         // 55: sabot.checkpoint.v1.Partition
+	(*Reference)(nil),         // 56: sabot.checkpoint.v1.Reference
+	(*Group)(nil),             // 57: sabot.checkpoint.v1.Group
+	(*Output)(nil),            // 58: sabot.checkpoint.v1.Output
+	(*OutputFailure)(nil),     // 59: sabot.checkpoint.v1.OutputFailure
+	(*FailedOutput)(nil),      // 60: sabot.checkpoint.v1.FailedOutput
+	(*Section)(nil),           // 61: sabot.checkpoint.v1.Section
+	(*DeadSection)(nil),       // 62: sabot.checkpoint.v1.DeadSection
+	(*OperatorCounts)(nil),    // 63: sabot.checkpoint.v1.OperatorCounts
+	(*InputCounts)(nil),       // 64: sabot.checkpoint.v1.InputCounts
+	(*Trail)(nil),             // 65: sabot.checkpoint.v1.Trail
+	(*TrailMark)(nil),         // 66: sabot.checkpoint.v1.TrailMark
+	(*Omission)(nil),          // 67: sabot.checkpoint.v1.Omission
+	(*EnumLabel)(nil),         // 68: sabot.checkpoint.v1.EnumLabel
+	(*FailingRows)(nil),       // 69: sabot.checkpoint.v1.FailingRows
+	(*FailureCause)(nil),      // 70: sabot.checkpoint.v1.FailureCause
+	(*UnknownField)(nil),      // 71: sabot.checkpoint.v1.UnknownField
+	(*Report)(nil),            // 72: sabot.checkpoint.v1.Report
+	(*ReportCopy)(nil),        // 73: sabot.checkpoint.v1.ReportCopy
+	(*ReportLog)(nil),         // 74: sabot.checkpoint.v1.ReportLog
+	(*LogMerge)(nil),          // 75: sabot.checkpoint.v1.LogMerge
+	(*ReportSplit)(nil),       // 76: sabot.checkpoint.v1.ReportSplit
+	(*ReportPartition)(nil),   // 77: sabot.checkpoint.v1.ReportPartition
+	(*Expiry)(nil),            // 78: sabot.checkpoint.v1.Expiry
+	(*ReportOutput)(nil),      // 79: sabot.checkpoint.v1.ReportOutput
+	(*SectionCompaction)(nil), // 80: sabot.checkpoint.v1.SectionCompaction
+	(*OutputKey)(nil),         // 81: sabot.checkpoint.v1.OutputKey
+	(*Replay)(nil),            // 82: sabot.checkpoint.v1.Replay
+	(*SnapshotRange)(nil),     // 83: sabot.checkpoint.v1.SnapshotRange
+	(*VoidOutputs)(nil),       // 84: sabot.checkpoint.v1.VoidOutputs
+	(*DeadKey)(nil),           // 85: sabot.checkpoint.v1.DeadKey
+	(*Compaction)(nil),        // 86: sabot.checkpoint.v1.Compaction
+	(*ToWorker)(nil),          // 87: sabot.checkpoint.v1.ToWorker
+	(*Steps)(nil),             // 88: sabot.checkpoint.v1.Steps
+	(*Round)(nil),             // 89: sabot.checkpoint.v1.Round
+	(*Assignment)(nil),        // 90: sabot.checkpoint.v1.Assignment
+	(*Snapshot)(nil),          // 91: sabot.checkpoint.v1.Snapshot
+	(*Committed)(nil),         // 92: sabot.checkpoint.v1.Committed
+	(*Notice)(nil),            // 93: sabot.checkpoint.v1.Notice
+	(*ShuffleBlock)(nil),      // 94: sabot.checkpoint.v1.ShuffleBlock
+	(*InputProgress)(nil),     // 95: sabot.checkpoint.v1.InputProgress
+	(*TimeSummary)(nil),       // 96: sabot.checkpoint.v1.TimeSummary
+	(*Consumed)(nil),          // 97: sabot.checkpoint.v1.Consumed
+	(*CompactionTask)(nil),    // 98: sabot.checkpoint.v1.CompactionTask
+	(*Stop)(nil),              // 99: sabot.checkpoint.v1.Stop
+	(*FromWorker)(nil),        // 100: sabot.checkpoint.v1.FromWorker
+	(*Part)(nil),              // 101: sabot.checkpoint.v1.Part
+	(*Leave)(nil),             // 102: sabot.checkpoint.v1.Leave
+	(*Register)(nil),          // 103: sabot.checkpoint.v1.Register
+	(*Progress)(nil),          // 104: sabot.checkpoint.v1.Progress
+	(*Backlog)(nil),           // 105: sabot.checkpoint.v1.Backlog
+	(*Rejection)(nil),         // 106: sabot.checkpoint.v1.Rejection
+	(*Load)(nil),              // 107: sabot.checkpoint.v1.Load
+	(*RetainedLog)(nil),       // 108: sabot.checkpoint.v1.RetainedLog
+	(*KeySample)(nil),         // 109: sabot.checkpoint.v1.KeySample
+	(*KeyShare)(nil),          // 110: sabot.checkpoint.v1.KeyShare
+	(*Outage)(nil),            // 111: sabot.checkpoint.v1.Outage
+	(*SplitLoad)(nil),         // 112: sabot.checkpoint.v1.SplitLoad
+	(*LaneLoad)(nil),          // 113: sabot.checkpoint.v1.LaneLoad
+	(*OperatorLoad)(nil),      // 114: sabot.checkpoint.v1.OperatorLoad
+	(*Failed)(nil),            // 115: sabot.checkpoint.v1.Failed
+	nil,                       // 116: sabot.checkpoint.v1.HeldRows.IndexesEntry
+	nil,                       // 117: sabot.checkpoint.v1.Definition.SchemasEntry
+	nil,                       // 118: sabot.checkpoint.v1.Report.CaughtUpEntry
+	nil,                       // 119: sabot.checkpoint.v1.Register.ListenersEntry
 }
 var file_checkpoint_pb_checkpoint_proto_depIdxs = []int32{
-	47,  // 0: sabot.checkpoint.v1.Manifest.sources:type_name -> sabot.checkpoint.v1.Source
-	53,  // 1: sabot.checkpoint.v1.Manifest.stages:type_name -> sabot.checkpoint.v1.Stage
-	56,  // 2: sabot.checkpoint.v1.Manifest.groups:type_name -> sabot.checkpoint.v1.Group
-	57,  // 3: sabot.checkpoint.v1.Manifest.outputs:type_name -> sabot.checkpoint.v1.Output
-	46,  // 4: sabot.checkpoint.v1.Manifest.objects:type_name -> sabot.checkpoint.v1.Object
-	62,  // 5: sabot.checkpoint.v1.Manifest.operators:type_name -> sabot.checkpoint.v1.OperatorCounts
-	61,  // 6: sabot.checkpoint.v1.Manifest.dead_sections:type_name -> sabot.checkpoint.v1.DeadSection
-	45,  // 7: sabot.checkpoint.v1.Manifest.pins:type_name -> sabot.checkpoint.v1.Pin
-	39,  // 8: sabot.checkpoint.v1.Manifest.tables:type_name -> sabot.checkpoint.v1.Table
-	35,  // 9: sabot.checkpoint.v1.Manifest.described:type_name -> sabot.checkpoint.v1.Described
-	36,  // 10: sabot.checkpoint.v1.Manifest.history:type_name -> sabot.checkpoint.v1.History
-	80,  // 11: sabot.checkpoint.v1.Manifest.void_outputs:type_name -> sabot.checkpoint.v1.VoidOutputs
-	30,  // 12: sabot.checkpoint.v1.Manifest.suspended:type_name -> sabot.checkpoint.v1.Suspended
-	31,  // 13: sabot.checkpoint.v1.Manifest.incidents:type_name -> sabot.checkpoint.v1.Incident
-	33,  // 14: sabot.checkpoint.v1.Manifest.latest:type_name -> sabot.checkpoint.v1.LatestRows
-	78,  // 15: sabot.checkpoint.v1.Manifest.replay:type_name -> sabot.checkpoint.v1.Replay
-	79,  // 16: sabot.checkpoint.v1.Manifest.undone:type_name -> sabot.checkpoint.v1.SnapshotRange
-	27,  // 17: sabot.checkpoint.v1.Manifest.transaction:type_name -> sabot.checkpoint.v1.OpenTransaction
-	25,  // 18: sabot.checkpoint.v1.Manifest.recovery:type_name -> sabot.checkpoint.v1.Recovery
-	26,  // 19: sabot.checkpoint.v1.Manifest.damage:type_name -> sabot.checkpoint.v1.Damage
-	24,  // 20: sabot.checkpoint.v1.Manifest.sink_records:type_name -> sabot.checkpoint.v1.SinkRecord
-	28,  // 21: sabot.checkpoint.v1.Manifest.view_logs:type_name -> sabot.checkpoint.v1.ViewLog
-	22,  // 22: sabot.checkpoint.v1.Manifest.definition:type_name -> sabot.checkpoint.v1.DefinitionRef
-	15,  // 23: sabot.checkpoint.v1.Manifest.build:type_name -> sabot.checkpoint.v1.Build
-	12,  // 24: sabot.checkpoint.v1.Manifest.instance:type_name -> sabot.checkpoint.v1.Instance
-	8,   // 25: sabot.checkpoint.v1.Manifest.results:type_name -> sabot.checkpoint.v1.Result
-	10,  // 26: sabot.checkpoint.v1.Manifest.losses:type_name -> sabot.checkpoint.v1.Losses
-	7,   // 27: sabot.checkpoint.v1.Manifest.advice:type_name -> sabot.checkpoint.v1.Advice
-	9,   // 28: sabot.checkpoint.v1.Result.failure:type_name -> sabot.checkpoint.v1.ResultFailure
-	19,  // 29: sabot.checkpoint.v1.Result.rows:type_name -> sabot.checkpoint.v1.HeldRows
+	48,  // 0: sabot.checkpoint.v1.Manifest.sources:type_name -> sabot.checkpoint.v1.Source
+	54,  // 1: sabot.checkpoint.v1.Manifest.stages:type_name -> sabot.checkpoint.v1.Stage
+	57,  // 2: sabot.checkpoint.v1.Manifest.groups:type_name -> sabot.checkpoint.v1.Group
+	58,  // 3: sabot.checkpoint.v1.Manifest.outputs:type_name -> sabot.checkpoint.v1.Output
+	47,  // 4: sabot.checkpoint.v1.Manifest.objects:type_name -> sabot.checkpoint.v1.Object
+	63,  // 5: sabot.checkpoint.v1.Manifest.operators:type_name -> sabot.checkpoint.v1.OperatorCounts
+	62,  // 6: sabot.checkpoint.v1.Manifest.dead_sections:type_name -> sabot.checkpoint.v1.DeadSection
+	46,  // 7: sabot.checkpoint.v1.Manifest.pins:type_name -> sabot.checkpoint.v1.Pin
+	40,  // 8: sabot.checkpoint.v1.Manifest.tables:type_name -> sabot.checkpoint.v1.Table
+	36,  // 9: sabot.checkpoint.v1.Manifest.described:type_name -> sabot.checkpoint.v1.Described
+	37,  // 10: sabot.checkpoint.v1.Manifest.history:type_name -> sabot.checkpoint.v1.History
+	84,  // 11: sabot.checkpoint.v1.Manifest.void_outputs:type_name -> sabot.checkpoint.v1.VoidOutputs
+	31,  // 12: sabot.checkpoint.v1.Manifest.suspended:type_name -> sabot.checkpoint.v1.Suspended
+	32,  // 13: sabot.checkpoint.v1.Manifest.incidents:type_name -> sabot.checkpoint.v1.Incident
+	34,  // 14: sabot.checkpoint.v1.Manifest.latest:type_name -> sabot.checkpoint.v1.LatestRows
+	82,  // 15: sabot.checkpoint.v1.Manifest.replay:type_name -> sabot.checkpoint.v1.Replay
+	83,  // 16: sabot.checkpoint.v1.Manifest.undone:type_name -> sabot.checkpoint.v1.SnapshotRange
+	28,  // 17: sabot.checkpoint.v1.Manifest.transaction:type_name -> sabot.checkpoint.v1.OpenTransaction
+	26,  // 18: sabot.checkpoint.v1.Manifest.recovery:type_name -> sabot.checkpoint.v1.Recovery
+	27,  // 19: sabot.checkpoint.v1.Manifest.damage:type_name -> sabot.checkpoint.v1.Damage
+	25,  // 20: sabot.checkpoint.v1.Manifest.sink_records:type_name -> sabot.checkpoint.v1.SinkRecord
+	29,  // 21: sabot.checkpoint.v1.Manifest.view_logs:type_name -> sabot.checkpoint.v1.ViewLog
+	23,  // 22: sabot.checkpoint.v1.Manifest.definition:type_name -> sabot.checkpoint.v1.DefinitionRef
+	16,  // 23: sabot.checkpoint.v1.Manifest.build:type_name -> sabot.checkpoint.v1.Build
+	13,  // 24: sabot.checkpoint.v1.Manifest.instance:type_name -> sabot.checkpoint.v1.Instance
+	9,   // 25: sabot.checkpoint.v1.Manifest.results:type_name -> sabot.checkpoint.v1.Result
+	11,  // 26: sabot.checkpoint.v1.Manifest.losses:type_name -> sabot.checkpoint.v1.Losses
+	8,   // 27: sabot.checkpoint.v1.Manifest.advice:type_name -> sabot.checkpoint.v1.Advice
+	10,  // 28: sabot.checkpoint.v1.Result.failure:type_name -> sabot.checkpoint.v1.ResultFailure
+	20,  // 29: sabot.checkpoint.v1.Result.rows:type_name -> sabot.checkpoint.v1.HeldRows
 	5,   // 30: sabot.checkpoint.v1.ResultFailure.cause:type_name -> sabot.checkpoint.v1.Rejection.Cause
-	11,  // 31: sabot.checkpoint.v1.ResultFailure.inputs:type_name -> sabot.checkpoint.v1.RequiredInput
-	14,  // 32: sabot.checkpoint.v1.Instance.resources:type_name -> sabot.checkpoint.v1.Resource
-	13,  // 33: sabot.checkpoint.v1.Instance.outcomes:type_name -> sabot.checkpoint.v1.Outcome
-	13,  // 34: sabot.checkpoint.v1.Instance.owner_outcomes:type_name -> sabot.checkpoint.v1.Outcome
-	17,  // 35: sabot.checkpoint.v1.Build.backfills:type_name -> sabot.checkpoint.v1.Backfill
-	16,  // 36: sabot.checkpoint.v1.Build.swaps:type_name -> sabot.checkpoint.v1.Swap
-	18,  // 37: sabot.checkpoint.v1.Backfill.ranges:type_name -> sabot.checkpoint.v1.HashRange
-	53,  // 38: sabot.checkpoint.v1.HeldRows.stage:type_name -> sabot.checkpoint.v1.Stage
-	112, // 39: sabot.checkpoint.v1.HeldRows.indexes:type_name -> sabot.checkpoint.v1.HeldRows.IndexesEntry
-	20,  // 40: sabot.checkpoint.v1.HeldRows.earlier:type_name -> sabot.checkpoint.v1.EarlierView
-	39,  // 41: sabot.checkpoint.v1.EarlierView.table:type_name -> sabot.checkpoint.v1.Table
-	63,  // 42: sabot.checkpoint.v1.EarlierView.omitted:type_name -> sabot.checkpoint.v1.Omission
-	39,  // 43: sabot.checkpoint.v1.Definition.tables:type_name -> sabot.checkpoint.v1.Table
-	35,  // 44: sabot.checkpoint.v1.Definition.described:type_name -> sabot.checkpoint.v1.Described
-	113, // 45: sabot.checkpoint.v1.Definition.schemas:type_name -> sabot.checkpoint.v1.Definition.SchemasEntry
-	8,   // 46: sabot.checkpoint.v1.Definition.results:type_name -> sabot.checkpoint.v1.Result
-	29,  // 47: sabot.checkpoint.v1.ViewLog.pieces:type_name -> sabot.checkpoint.v1.LogPiece
-	79,  // 48: sabot.checkpoint.v1.ViewLog.skipped:type_name -> sabot.checkpoint.v1.SnapshotRange
-	60,  // 49: sabot.checkpoint.v1.LogPiece.section:type_name -> sabot.checkpoint.v1.Section
-	47,  // 50: sabot.checkpoint.v1.Suspended.source:type_name -> sabot.checkpoint.v1.Source
-	57,  // 51: sabot.checkpoint.v1.Suspended.outputs:type_name -> sabot.checkpoint.v1.Output
+	12,  // 31: sabot.checkpoint.v1.ResultFailure.inputs:type_name -> sabot.checkpoint.v1.RequiredInput
+	15,  // 32: sabot.checkpoint.v1.Instance.resources:type_name -> sabot.checkpoint.v1.Resource
+	14,  // 33: sabot.checkpoint.v1.Instance.outcomes:type_name -> sabot.checkpoint.v1.Outcome
+	14,  // 34: sabot.checkpoint.v1.Instance.owner_outcomes:type_name -> sabot.checkpoint.v1.Outcome
+	18,  // 35: sabot.checkpoint.v1.Build.backfills:type_name -> sabot.checkpoint.v1.Backfill
+	17,  // 36: sabot.checkpoint.v1.Build.swaps:type_name -> sabot.checkpoint.v1.Swap
+	19,  // 37: sabot.checkpoint.v1.Backfill.ranges:type_name -> sabot.checkpoint.v1.HashRange
+	54,  // 38: sabot.checkpoint.v1.HeldRows.stage:type_name -> sabot.checkpoint.v1.Stage
+	116, // 39: sabot.checkpoint.v1.HeldRows.indexes:type_name -> sabot.checkpoint.v1.HeldRows.IndexesEntry
+	21,  // 40: sabot.checkpoint.v1.HeldRows.earlier:type_name -> sabot.checkpoint.v1.EarlierView
+	40,  // 41: sabot.checkpoint.v1.EarlierView.table:type_name -> sabot.checkpoint.v1.Table
+	67,  // 42: sabot.checkpoint.v1.EarlierView.omitted:type_name -> sabot.checkpoint.v1.Omission
+	40,  // 43: sabot.checkpoint.v1.Definition.tables:type_name -> sabot.checkpoint.v1.Table
+	36,  // 44: sabot.checkpoint.v1.Definition.described:type_name -> sabot.checkpoint.v1.Described
+	117, // 45: sabot.checkpoint.v1.Definition.schemas:type_name -> sabot.checkpoint.v1.Definition.SchemasEntry
+	9,   // 46: sabot.checkpoint.v1.Definition.results:type_name -> sabot.checkpoint.v1.Result
+	30,  // 47: sabot.checkpoint.v1.ViewLog.pieces:type_name -> sabot.checkpoint.v1.LogPiece
+	83,  // 48: sabot.checkpoint.v1.ViewLog.skipped:type_name -> sabot.checkpoint.v1.SnapshotRange
+	61,  // 49: sabot.checkpoint.v1.LogPiece.section:type_name -> sabot.checkpoint.v1.Section
+	48,  // 50: sabot.checkpoint.v1.Suspended.source:type_name -> sabot.checkpoint.v1.Source
+	58,  // 51: sabot.checkpoint.v1.Suspended.outputs:type_name -> sabot.checkpoint.v1.Output
 	4,   // 52: sabot.checkpoint.v1.Incident.kind:type_name -> sabot.checkpoint.v1.Incident.Kind
-	31,  // 53: sabot.checkpoint.v1.Failures.incidents:type_name -> sabot.checkpoint.v1.Incident
-	34,  // 54: sabot.checkpoint.v1.LatestRows.rows:type_name -> sabot.checkpoint.v1.DisplayRow
-	37,  // 55: sabot.checkpoint.v1.History.samples:type_name -> sabot.checkpoint.v1.Sample
-	38,  // 56: sabot.checkpoint.v1.Sample.slowest:type_name -> sabot.checkpoint.v1.SnapshotTimes
-	43,  // 57: sabot.checkpoint.v1.Table.key:type_name -> sabot.checkpoint.v1.Column
-	43,  // 58: sabot.checkpoint.v1.Table.columns:type_name -> sabot.checkpoint.v1.Column
-	41,  // 59: sabot.checkpoint.v1.Table.terms:type_name -> sabot.checkpoint.v1.Term
-	42,  // 60: sabot.checkpoint.v1.Table.timers:type_name -> sabot.checkpoint.v1.Timer
+	32,  // 53: sabot.checkpoint.v1.Failures.incidents:type_name -> sabot.checkpoint.v1.Incident
+	35,  // 54: sabot.checkpoint.v1.LatestRows.rows:type_name -> sabot.checkpoint.v1.DisplayRow
+	38,  // 55: sabot.checkpoint.v1.History.samples:type_name -> sabot.checkpoint.v1.Sample
+	39,  // 56: sabot.checkpoint.v1.Sample.slowest:type_name -> sabot.checkpoint.v1.SnapshotTimes
+	44,  // 57: sabot.checkpoint.v1.Table.key:type_name -> sabot.checkpoint.v1.Column
+	44,  // 58: sabot.checkpoint.v1.Table.columns:type_name -> sabot.checkpoint.v1.Column
+	42,  // 59: sabot.checkpoint.v1.Table.terms:type_name -> sabot.checkpoint.v1.Term
+	43,  // 60: sabot.checkpoint.v1.Table.timers:type_name -> sabot.checkpoint.v1.Timer
 	0,   // 61: sabot.checkpoint.v1.Table.evolution:type_name -> sabot.checkpoint.v1.Evolution
-	40,  // 62: sabot.checkpoint.v1.Table.groups:type_name -> sabot.checkpoint.v1.SharedGroups
-	39,  // 63: sabot.checkpoint.v1.SharedGroups.table:type_name -> sabot.checkpoint.v1.Table
+	41,  // 62: sabot.checkpoint.v1.Table.groups:type_name -> sabot.checkpoint.v1.SharedGroups
+	40,  // 63: sabot.checkpoint.v1.SharedGroups.table:type_name -> sabot.checkpoint.v1.Table
 	1,   // 64: sabot.checkpoint.v1.Column.role:type_name -> sabot.checkpoint.v1.Role
-	44,  // 65: sabot.checkpoint.v1.Column.aggregate:type_name -> sabot.checkpoint.v1.Aggregate
+	45,  // 65: sabot.checkpoint.v1.Column.aggregate:type_name -> sabot.checkpoint.v1.Aggregate
 	2,   // 66: sabot.checkpoint.v1.Pin.kind:type_name -> sabot.checkpoint.v1.PinKind
-	51,  // 67: sabot.checkpoint.v1.Source.splits:type_name -> sabot.checkpoint.v1.Split
-	50,  // 68: sabot.checkpoint.v1.Source.archive:type_name -> sabot.checkpoint.v1.Archive
-	49,  // 69: sabot.checkpoint.v1.Source.presences:type_name -> sabot.checkpoint.v1.ColumnPresence
-	48,  // 70: sabot.checkpoint.v1.Source.schemas:type_name -> sabot.checkpoint.v1.SchemaUse
-	52,  // 71: sabot.checkpoint.v1.Source.ahead:type_name -> sabot.checkpoint.v1.PendingWatermarks
-	60,  // 72: sabot.checkpoint.v1.Archive.ids:type_name -> sabot.checkpoint.v1.Section
-	3,   // 73: sabot.checkpoint.v1.Split.copy:type_name -> sabot.checkpoint.v1.TableCopy
-	52,  // 74: sabot.checkpoint.v1.Split.ahead:type_name -> sabot.checkpoint.v1.PendingWatermarks
-	55,  // 75: sabot.checkpoint.v1.Split.state:type_name -> sabot.checkpoint.v1.Reference
-	54,  // 76: sabot.checkpoint.v1.Stage.partitions:type_name -> sabot.checkpoint.v1.Partition
-	55,  // 77: sabot.checkpoint.v1.Partition.refs:type_name -> sabot.checkpoint.v1.Reference
-	60,  // 78: sabot.checkpoint.v1.Output.sections:type_name -> sabot.checkpoint.v1.Section
-	55,  // 79: sabot.checkpoint.v1.Output.result:type_name -> sabot.checkpoint.v1.Reference
-	58,  // 80: sabot.checkpoint.v1.Output.failure:type_name -> sabot.checkpoint.v1.OutputFailure
-	77,  // 81: sabot.checkpoint.v1.FailedOutput.key:type_name -> sabot.checkpoint.v1.OutputKey
-	60,  // 82: sabot.checkpoint.v1.DeadSection.section:type_name -> sabot.checkpoint.v1.Section
-	67,  // 83: sabot.checkpoint.v1.OperatorCounts.unknown:type_name -> sabot.checkpoint.v1.UnknownField
-	65,  // 84: sabot.checkpoint.v1.OperatorCounts.failures:type_name -> sabot.checkpoint.v1.FailingRows
-	49,  // 85: sabot.checkpoint.v1.OperatorCounts.presences:type_name -> sabot.checkpoint.v1.ColumnPresence
-	48,  // 86: sabot.checkpoint.v1.OperatorCounts.schemas:type_name -> sabot.checkpoint.v1.SchemaUse
-	67,  // 87: sabot.checkpoint.v1.OperatorCounts.removed:type_name -> sabot.checkpoint.v1.UnknownField
-	64,  // 88: sabot.checkpoint.v1.OperatorCounts.labels:type_name -> sabot.checkpoint.v1.EnumLabel
-	63,  // 89: sabot.checkpoint.v1.OperatorCounts.inherited:type_name -> sabot.checkpoint.v1.Omission
-	63,  // 90: sabot.checkpoint.v1.OperatorCounts.next_inherited:type_name -> sabot.checkpoint.v1.Omission
-	66,  // 91: sabot.checkpoint.v1.FailingRows.current:type_name -> sabot.checkpoint.v1.FailureCause
-	66,  // 92: sabot.checkpoint.v1.FailingRows.changes:type_name -> sabot.checkpoint.v1.FailureCause
-	46,  // 93: sabot.checkpoint.v1.Report.objects:type_name -> sabot.checkpoint.v1.Object
-	72,  // 94: sabot.checkpoint.v1.Report.splits:type_name -> sabot.checkpoint.v1.ReportSplit
-	73,  // 95: sabot.checkpoint.v1.Report.partitions:type_name -> sabot.checkpoint.v1.ReportPartition
-	82,  // 96: sabot.checkpoint.v1.Report.compactions:type_name -> sabot.checkpoint.v1.Compaction
-	75,  // 97: sabot.checkpoint.v1.Report.outputs:type_name -> sabot.checkpoint.v1.ReportOutput
-	77,  // 98: sabot.checkpoint.v1.Report.published:type_name -> sabot.checkpoint.v1.OutputKey
-	59,  // 99: sabot.checkpoint.v1.Report.failed_outputs:type_name -> sabot.checkpoint.v1.FailedOutput
-	62,  // 100: sabot.checkpoint.v1.Report.operators:type_name -> sabot.checkpoint.v1.OperatorCounts
-	61,  // 101: sabot.checkpoint.v1.Report.dead_sections:type_name -> sabot.checkpoint.v1.DeadSection
-	81,  // 102: sabot.checkpoint.v1.Report.dead_written:type_name -> sabot.checkpoint.v1.DeadKey
-	69,  // 103: sabot.checkpoint.v1.Report.copies:type_name -> sabot.checkpoint.v1.ReportCopy
-	78,  // 104: sabot.checkpoint.v1.Report.replay_from:type_name -> sabot.checkpoint.v1.Replay
-	78,  // 105: sabot.checkpoint.v1.Report.replay_to:type_name -> sabot.checkpoint.v1.Replay
-	33,  // 106: sabot.checkpoint.v1.Report.latest:type_name -> sabot.checkpoint.v1.LatestRows
-	38,  // 107: sabot.checkpoint.v1.Report.times:type_name -> sabot.checkpoint.v1.SnapshotTimes
-	76,  // 108: sabot.checkpoint.v1.Report.section_compactions:type_name -> sabot.checkpoint.v1.SectionCompaction
-	17,  // 109: sabot.checkpoint.v1.Report.backfills:type_name -> sabot.checkpoint.v1.Backfill
-	114, // 110: sabot.checkpoint.v1.Report.caught_up:type_name -> sabot.checkpoint.v1.Report.CaughtUpEntry
-	70,  // 111: sabot.checkpoint.v1.Report.logs:type_name -> sabot.checkpoint.v1.ReportLog
-	71,  // 112: sabot.checkpoint.v1.Report.log_merges:type_name -> sabot.checkpoint.v1.LogMerge
-	60,  // 113: sabot.checkpoint.v1.ReportLog.sections:type_name -> sabot.checkpoint.v1.Section
-	60,  // 114: sabot.checkpoint.v1.LogMerge.result:type_name -> sabot.checkpoint.v1.Section
-	52,  // 115: sabot.checkpoint.v1.ReportSplit.ahead:type_name -> sabot.checkpoint.v1.PendingWatermarks
-	55,  // 116: sabot.checkpoint.v1.ReportSplit.state:type_name -> sabot.checkpoint.v1.Reference
-	55,  // 117: sabot.checkpoint.v1.ReportPartition.refs:type_name -> sabot.checkpoint.v1.Reference
-	74,  // 118: sabot.checkpoint.v1.ReportPartition.expired:type_name -> sabot.checkpoint.v1.Expiry
-	77,  // 119: sabot.checkpoint.v1.ReportOutput.key:type_name -> sabot.checkpoint.v1.OutputKey
-	60,  // 120: sabot.checkpoint.v1.ReportOutput.sections:type_name -> sabot.checkpoint.v1.Section
-	77,  // 121: sabot.checkpoint.v1.SectionCompaction.output:type_name -> sabot.checkpoint.v1.OutputKey
-	60,  // 122: sabot.checkpoint.v1.SectionCompaction.result:type_name -> sabot.checkpoint.v1.Section
-	55,  // 123: sabot.checkpoint.v1.Compaction.inputs:type_name -> sabot.checkpoint.v1.Reference
-	55,  // 124: sabot.checkpoint.v1.Compaction.outputs:type_name -> sabot.checkpoint.v1.Reference
-	86,  // 125: sabot.checkpoint.v1.ToWorker.assignment:type_name -> sabot.checkpoint.v1.Assignment
-	87,  // 126: sabot.checkpoint.v1.ToWorker.snapshot:type_name -> sabot.checkpoint.v1.Snapshot
-	88,  // 127: sabot.checkpoint.v1.ToWorker.committed:type_name -> sabot.checkpoint.v1.Committed
-	94,  // 128: sabot.checkpoint.v1.ToWorker.compaction:type_name -> sabot.checkpoint.v1.CompactionTask
-	95,  // 129: sabot.checkpoint.v1.ToWorker.stop:type_name -> sabot.checkpoint.v1.Stop
-	89,  // 130: sabot.checkpoint.v1.ToWorker.notice:type_name -> sabot.checkpoint.v1.Notice
-	93,  // 131: sabot.checkpoint.v1.ToWorker.released:type_name -> sabot.checkpoint.v1.Consumed
-	85,  // 132: sabot.checkpoint.v1.ToWorker.round:type_name -> sabot.checkpoint.v1.Round
-	84,  // 133: sabot.checkpoint.v1.ToWorker.steps:type_name -> sabot.checkpoint.v1.Steps
-	6,   // 134: sabot.checkpoint.v1.Assignment.manifest:type_name -> sabot.checkpoint.v1.Manifest
-	6,   // 135: sabot.checkpoint.v1.Committed.manifest:type_name -> sabot.checkpoint.v1.Manifest
-	90,  // 136: sabot.checkpoint.v1.Notice.blocks:type_name -> sabot.checkpoint.v1.ShuffleBlock
-	91,  // 137: sabot.checkpoint.v1.Notice.progress:type_name -> sabot.checkpoint.v1.InputProgress
-	92,  // 138: sabot.checkpoint.v1.InputProgress.summaries:type_name -> sabot.checkpoint.v1.TimeSummary
-	82,  // 139: sabot.checkpoint.v1.CompactionTask.compaction:type_name -> sabot.checkpoint.v1.Compaction
-	46,  // 140: sabot.checkpoint.v1.CompactionTask.objects:type_name -> sabot.checkpoint.v1.Object
-	99,  // 141: sabot.checkpoint.v1.FromWorker.register:type_name -> sabot.checkpoint.v1.Register
-	100, // 142: sabot.checkpoint.v1.FromWorker.progress:type_name -> sabot.checkpoint.v1.Progress
-	68,  // 143: sabot.checkpoint.v1.FromWorker.report:type_name -> sabot.checkpoint.v1.Report
-	111, // 144: sabot.checkpoint.v1.FromWorker.failed:type_name -> sabot.checkpoint.v1.Failed
-	98,  // 145: sabot.checkpoint.v1.FromWorker.leave:type_name -> sabot.checkpoint.v1.Leave
-	97,  // 146: sabot.checkpoint.v1.FromWorker.part:type_name -> sabot.checkpoint.v1.Part
-	89,  // 147: sabot.checkpoint.v1.FromWorker.notice:type_name -> sabot.checkpoint.v1.Notice
-	93,  // 148: sabot.checkpoint.v1.FromWorker.consumed:type_name -> sabot.checkpoint.v1.Consumed
-	31,  // 149: sabot.checkpoint.v1.FromWorker.incident:type_name -> sabot.checkpoint.v1.Incident
-	115, // 150: sabot.checkpoint.v1.Register.listeners:type_name -> sabot.checkpoint.v1.Register.ListenersEntry
-	103, // 151: sabot.checkpoint.v1.Progress.load:type_name -> sabot.checkpoint.v1.Load
-	101, // 152: sabot.checkpoint.v1.Progress.backlogs:type_name -> sabot.checkpoint.v1.Backlog
-	5,   // 153: sabot.checkpoint.v1.Rejection.cause:type_name -> sabot.checkpoint.v1.Rejection.Cause
-	108, // 154: sabot.checkpoint.v1.Load.splits:type_name -> sabot.checkpoint.v1.SplitLoad
-	109, // 155: sabot.checkpoint.v1.Load.lanes:type_name -> sabot.checkpoint.v1.LaneLoad
-	107, // 156: sabot.checkpoint.v1.Load.outages:type_name -> sabot.checkpoint.v1.Outage
-	105, // 157: sabot.checkpoint.v1.Load.key_samples:type_name -> sabot.checkpoint.v1.KeySample
-	104, // 158: sabot.checkpoint.v1.Load.retained_logs:type_name -> sabot.checkpoint.v1.RetainedLog
-	106, // 159: sabot.checkpoint.v1.KeySample.keys:type_name -> sabot.checkpoint.v1.KeyShare
-	110, // 160: sabot.checkpoint.v1.LaneLoad.operators:type_name -> sabot.checkpoint.v1.OperatorLoad
-	102, // 161: sabot.checkpoint.v1.Failed.rejections:type_name -> sabot.checkpoint.v1.Rejection
-	53,  // 162: sabot.checkpoint.v1.HeldRows.IndexesEntry.value:type_name -> sabot.checkpoint.v1.Stage
-	163, // [163:163] is the sub-list for method output_type
-	163, // [163:163] is the sub-list for method input_type
-	163, // [163:163] is the sub-list for extension type_name
-	163, // [163:163] is the sub-list for extension extendee
-	0,   // [0:163] is the sub-list for field type_name
+	52,  // 67: sabot.checkpoint.v1.Source.splits:type_name -> sabot.checkpoint.v1.Split
+	51,  // 68: sabot.checkpoint.v1.Source.archive:type_name -> sabot.checkpoint.v1.Archive
+	50,  // 69: sabot.checkpoint.v1.Source.presences:type_name -> sabot.checkpoint.v1.ColumnPresence
+	49,  // 70: sabot.checkpoint.v1.Source.schemas:type_name -> sabot.checkpoint.v1.SchemaUse
+	53,  // 71: sabot.checkpoint.v1.Source.ahead:type_name -> sabot.checkpoint.v1.PendingWatermarks
+	65,  // 72: sabot.checkpoint.v1.Source.trail:type_name -> sabot.checkpoint.v1.Trail
+	61,  // 73: sabot.checkpoint.v1.Archive.ids:type_name -> sabot.checkpoint.v1.Section
+	3,   // 74: sabot.checkpoint.v1.Split.copy:type_name -> sabot.checkpoint.v1.TableCopy
+	53,  // 75: sabot.checkpoint.v1.Split.ahead:type_name -> sabot.checkpoint.v1.PendingWatermarks
+	65,  // 76: sabot.checkpoint.v1.Split.trail:type_name -> sabot.checkpoint.v1.Trail
+	56,  // 77: sabot.checkpoint.v1.Split.state:type_name -> sabot.checkpoint.v1.Reference
+	55,  // 78: sabot.checkpoint.v1.Stage.partitions:type_name -> sabot.checkpoint.v1.Partition
+	56,  // 79: sabot.checkpoint.v1.Partition.refs:type_name -> sabot.checkpoint.v1.Reference
+	61,  // 80: sabot.checkpoint.v1.Output.sections:type_name -> sabot.checkpoint.v1.Section
+	56,  // 81: sabot.checkpoint.v1.Output.result:type_name -> sabot.checkpoint.v1.Reference
+	59,  // 82: sabot.checkpoint.v1.Output.failure:type_name -> sabot.checkpoint.v1.OutputFailure
+	81,  // 83: sabot.checkpoint.v1.FailedOutput.key:type_name -> sabot.checkpoint.v1.OutputKey
+	61,  // 84: sabot.checkpoint.v1.DeadSection.section:type_name -> sabot.checkpoint.v1.Section
+	71,  // 85: sabot.checkpoint.v1.OperatorCounts.unknown:type_name -> sabot.checkpoint.v1.UnknownField
+	69,  // 86: sabot.checkpoint.v1.OperatorCounts.failures:type_name -> sabot.checkpoint.v1.FailingRows
+	50,  // 87: sabot.checkpoint.v1.OperatorCounts.presences:type_name -> sabot.checkpoint.v1.ColumnPresence
+	49,  // 88: sabot.checkpoint.v1.OperatorCounts.schemas:type_name -> sabot.checkpoint.v1.SchemaUse
+	71,  // 89: sabot.checkpoint.v1.OperatorCounts.removed:type_name -> sabot.checkpoint.v1.UnknownField
+	68,  // 90: sabot.checkpoint.v1.OperatorCounts.labels:type_name -> sabot.checkpoint.v1.EnumLabel
+	67,  // 91: sabot.checkpoint.v1.OperatorCounts.inherited:type_name -> sabot.checkpoint.v1.Omission
+	67,  // 92: sabot.checkpoint.v1.OperatorCounts.next_inherited:type_name -> sabot.checkpoint.v1.Omission
+	64,  // 93: sabot.checkpoint.v1.OperatorCounts.inputs:type_name -> sabot.checkpoint.v1.InputCounts
+	66,  // 94: sabot.checkpoint.v1.Trail.marks:type_name -> sabot.checkpoint.v1.TrailMark
+	70,  // 95: sabot.checkpoint.v1.FailingRows.current:type_name -> sabot.checkpoint.v1.FailureCause
+	70,  // 96: sabot.checkpoint.v1.FailingRows.changes:type_name -> sabot.checkpoint.v1.FailureCause
+	47,  // 97: sabot.checkpoint.v1.Report.objects:type_name -> sabot.checkpoint.v1.Object
+	76,  // 98: sabot.checkpoint.v1.Report.splits:type_name -> sabot.checkpoint.v1.ReportSplit
+	77,  // 99: sabot.checkpoint.v1.Report.partitions:type_name -> sabot.checkpoint.v1.ReportPartition
+	86,  // 100: sabot.checkpoint.v1.Report.compactions:type_name -> sabot.checkpoint.v1.Compaction
+	79,  // 101: sabot.checkpoint.v1.Report.outputs:type_name -> sabot.checkpoint.v1.ReportOutput
+	81,  // 102: sabot.checkpoint.v1.Report.published:type_name -> sabot.checkpoint.v1.OutputKey
+	60,  // 103: sabot.checkpoint.v1.Report.failed_outputs:type_name -> sabot.checkpoint.v1.FailedOutput
+	63,  // 104: sabot.checkpoint.v1.Report.operators:type_name -> sabot.checkpoint.v1.OperatorCounts
+	62,  // 105: sabot.checkpoint.v1.Report.dead_sections:type_name -> sabot.checkpoint.v1.DeadSection
+	85,  // 106: sabot.checkpoint.v1.Report.dead_written:type_name -> sabot.checkpoint.v1.DeadKey
+	73,  // 107: sabot.checkpoint.v1.Report.copies:type_name -> sabot.checkpoint.v1.ReportCopy
+	82,  // 108: sabot.checkpoint.v1.Report.replay_from:type_name -> sabot.checkpoint.v1.Replay
+	82,  // 109: sabot.checkpoint.v1.Report.replay_to:type_name -> sabot.checkpoint.v1.Replay
+	34,  // 110: sabot.checkpoint.v1.Report.latest:type_name -> sabot.checkpoint.v1.LatestRows
+	39,  // 111: sabot.checkpoint.v1.Report.times:type_name -> sabot.checkpoint.v1.SnapshotTimes
+	80,  // 112: sabot.checkpoint.v1.Report.section_compactions:type_name -> sabot.checkpoint.v1.SectionCompaction
+	18,  // 113: sabot.checkpoint.v1.Report.backfills:type_name -> sabot.checkpoint.v1.Backfill
+	118, // 114: sabot.checkpoint.v1.Report.caught_up:type_name -> sabot.checkpoint.v1.Report.CaughtUpEntry
+	74,  // 115: sabot.checkpoint.v1.Report.logs:type_name -> sabot.checkpoint.v1.ReportLog
+	75,  // 116: sabot.checkpoint.v1.Report.log_merges:type_name -> sabot.checkpoint.v1.LogMerge
+	61,  // 117: sabot.checkpoint.v1.ReportLog.sections:type_name -> sabot.checkpoint.v1.Section
+	61,  // 118: sabot.checkpoint.v1.LogMerge.result:type_name -> sabot.checkpoint.v1.Section
+	53,  // 119: sabot.checkpoint.v1.ReportSplit.ahead:type_name -> sabot.checkpoint.v1.PendingWatermarks
+	65,  // 120: sabot.checkpoint.v1.ReportSplit.trail:type_name -> sabot.checkpoint.v1.Trail
+	56,  // 121: sabot.checkpoint.v1.ReportSplit.state:type_name -> sabot.checkpoint.v1.Reference
+	56,  // 122: sabot.checkpoint.v1.ReportPartition.refs:type_name -> sabot.checkpoint.v1.Reference
+	78,  // 123: sabot.checkpoint.v1.ReportPartition.expired:type_name -> sabot.checkpoint.v1.Expiry
+	81,  // 124: sabot.checkpoint.v1.ReportOutput.key:type_name -> sabot.checkpoint.v1.OutputKey
+	61,  // 125: sabot.checkpoint.v1.ReportOutput.sections:type_name -> sabot.checkpoint.v1.Section
+	81,  // 126: sabot.checkpoint.v1.SectionCompaction.output:type_name -> sabot.checkpoint.v1.OutputKey
+	61,  // 127: sabot.checkpoint.v1.SectionCompaction.result:type_name -> sabot.checkpoint.v1.Section
+	56,  // 128: sabot.checkpoint.v1.Compaction.inputs:type_name -> sabot.checkpoint.v1.Reference
+	56,  // 129: sabot.checkpoint.v1.Compaction.outputs:type_name -> sabot.checkpoint.v1.Reference
+	90,  // 130: sabot.checkpoint.v1.ToWorker.assignment:type_name -> sabot.checkpoint.v1.Assignment
+	91,  // 131: sabot.checkpoint.v1.ToWorker.snapshot:type_name -> sabot.checkpoint.v1.Snapshot
+	92,  // 132: sabot.checkpoint.v1.ToWorker.committed:type_name -> sabot.checkpoint.v1.Committed
+	98,  // 133: sabot.checkpoint.v1.ToWorker.compaction:type_name -> sabot.checkpoint.v1.CompactionTask
+	99,  // 134: sabot.checkpoint.v1.ToWorker.stop:type_name -> sabot.checkpoint.v1.Stop
+	93,  // 135: sabot.checkpoint.v1.ToWorker.notice:type_name -> sabot.checkpoint.v1.Notice
+	97,  // 136: sabot.checkpoint.v1.ToWorker.released:type_name -> sabot.checkpoint.v1.Consumed
+	89,  // 137: sabot.checkpoint.v1.ToWorker.round:type_name -> sabot.checkpoint.v1.Round
+	88,  // 138: sabot.checkpoint.v1.ToWorker.steps:type_name -> sabot.checkpoint.v1.Steps
+	7,   // 139: sabot.checkpoint.v1.Assignment.manifest:type_name -> sabot.checkpoint.v1.Manifest
+	7,   // 140: sabot.checkpoint.v1.Committed.manifest:type_name -> sabot.checkpoint.v1.Manifest
+	94,  // 141: sabot.checkpoint.v1.Notice.blocks:type_name -> sabot.checkpoint.v1.ShuffleBlock
+	95,  // 142: sabot.checkpoint.v1.Notice.progress:type_name -> sabot.checkpoint.v1.InputProgress
+	96,  // 143: sabot.checkpoint.v1.InputProgress.summaries:type_name -> sabot.checkpoint.v1.TimeSummary
+	86,  // 144: sabot.checkpoint.v1.CompactionTask.compaction:type_name -> sabot.checkpoint.v1.Compaction
+	47,  // 145: sabot.checkpoint.v1.CompactionTask.objects:type_name -> sabot.checkpoint.v1.Object
+	103, // 146: sabot.checkpoint.v1.FromWorker.register:type_name -> sabot.checkpoint.v1.Register
+	104, // 147: sabot.checkpoint.v1.FromWorker.progress:type_name -> sabot.checkpoint.v1.Progress
+	72,  // 148: sabot.checkpoint.v1.FromWorker.report:type_name -> sabot.checkpoint.v1.Report
+	115, // 149: sabot.checkpoint.v1.FromWorker.failed:type_name -> sabot.checkpoint.v1.Failed
+	102, // 150: sabot.checkpoint.v1.FromWorker.leave:type_name -> sabot.checkpoint.v1.Leave
+	101, // 151: sabot.checkpoint.v1.FromWorker.part:type_name -> sabot.checkpoint.v1.Part
+	93,  // 152: sabot.checkpoint.v1.FromWorker.notice:type_name -> sabot.checkpoint.v1.Notice
+	97,  // 153: sabot.checkpoint.v1.FromWorker.consumed:type_name -> sabot.checkpoint.v1.Consumed
+	32,  // 154: sabot.checkpoint.v1.FromWorker.incident:type_name -> sabot.checkpoint.v1.Incident
+	119, // 155: sabot.checkpoint.v1.Register.listeners:type_name -> sabot.checkpoint.v1.Register.ListenersEntry
+	107, // 156: sabot.checkpoint.v1.Progress.load:type_name -> sabot.checkpoint.v1.Load
+	105, // 157: sabot.checkpoint.v1.Progress.backlogs:type_name -> sabot.checkpoint.v1.Backlog
+	5,   // 158: sabot.checkpoint.v1.Rejection.cause:type_name -> sabot.checkpoint.v1.Rejection.Cause
+	6,   // 159: sabot.checkpoint.v1.Rejection.bad_records:type_name -> sabot.checkpoint.v1.Rejection.BadRecords
+	112, // 160: sabot.checkpoint.v1.Load.splits:type_name -> sabot.checkpoint.v1.SplitLoad
+	113, // 161: sabot.checkpoint.v1.Load.lanes:type_name -> sabot.checkpoint.v1.LaneLoad
+	111, // 162: sabot.checkpoint.v1.Load.outages:type_name -> sabot.checkpoint.v1.Outage
+	109, // 163: sabot.checkpoint.v1.Load.key_samples:type_name -> sabot.checkpoint.v1.KeySample
+	108, // 164: sabot.checkpoint.v1.Load.retained_logs:type_name -> sabot.checkpoint.v1.RetainedLog
+	110, // 165: sabot.checkpoint.v1.KeySample.keys:type_name -> sabot.checkpoint.v1.KeyShare
+	114, // 166: sabot.checkpoint.v1.LaneLoad.operators:type_name -> sabot.checkpoint.v1.OperatorLoad
+	106, // 167: sabot.checkpoint.v1.Failed.rejections:type_name -> sabot.checkpoint.v1.Rejection
+	54,  // 168: sabot.checkpoint.v1.HeldRows.IndexesEntry.value:type_name -> sabot.checkpoint.v1.Stage
+	169, // [169:169] is the sub-list for method output_type
+	169, // [169:169] is the sub-list for method input_type
+	169, // [169:169] is the sub-list for extension type_name
+	169, // [169:169] is the sub-list for extension extendee
+	0,   // [0:169] is the sub-list for field type_name
 }
 
 func init() { file_checkpoint_pb_checkpoint_proto_init() }
@@ -11938,10 +12275,11 @@ func file_checkpoint_pb_checkpoint_proto_init() {
 		return
 	}
 	file_checkpoint_pb_checkpoint_proto_msgTypes[18].OneofWrappers = []any{}
+	file_checkpoint_pb_checkpoint_proto_msgTypes[41].OneofWrappers = []any{}
 	file_checkpoint_pb_checkpoint_proto_msgTypes[45].OneofWrappers = []any{}
 	file_checkpoint_pb_checkpoint_proto_msgTypes[56].OneofWrappers = []any{}
-	file_checkpoint_pb_checkpoint_proto_msgTypes[66].OneofWrappers = []any{}
-	file_checkpoint_pb_checkpoint_proto_msgTypes[77].OneofWrappers = []any{
+	file_checkpoint_pb_checkpoint_proto_msgTypes[69].OneofWrappers = []any{}
+	file_checkpoint_pb_checkpoint_proto_msgTypes[80].OneofWrappers = []any{
 		(*ToWorker_Assignment)(nil),
 		(*ToWorker_Snapshot)(nil),
 		(*ToWorker_Committed)(nil),
@@ -11952,7 +12290,7 @@ func file_checkpoint_pb_checkpoint_proto_init() {
 		(*ToWorker_Round)(nil),
 		(*ToWorker_Steps)(nil),
 	}
-	file_checkpoint_pb_checkpoint_proto_msgTypes[90].OneofWrappers = []any{
+	file_checkpoint_pb_checkpoint_proto_msgTypes[93].OneofWrappers = []any{
 		(*FromWorker_Register)(nil),
 		(*FromWorker_Progress)(nil),
 		(*FromWorker_Report)(nil),
@@ -11968,8 +12306,8 @@ func file_checkpoint_pb_checkpoint_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_checkpoint_pb_checkpoint_proto_rawDesc), len(file_checkpoint_pb_checkpoint_proto_rawDesc)),
-			NumEnums:      6,
-			NumMessages:   110,
+			NumEnums:      7,
+			NumMessages:   113,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -24,7 +24,7 @@ import (
 
 // Protocol is the version of the messages between workers and coordinators. All processes of a job
 // must have the same one, because workers read each other's shuffle objects.
-const Protocol = 6
+const Protocol = 7
 
 const (
 	// maxMessage is the maximum size of a message. The manifest of a very large job has several

@@ -19,7 +19,8 @@ func TestTooManyBad(t *testing.T) {
 		},
 		Operators: []*pb.OperatorCounts{
 			{Name: "in", RowsIn: 1300, Dead: 200},
-			{Name: "few", RowsIn: 999, Dead: 999},
+			{Name: "few", RowsIn: 20, Dead: 10},
+			{Name: "more", RowsIn: 20, Dead: 11},
 			{Name: "clean", RowsIn: 1e6, Dead: 1000},
 			{Name: "odd", RowsIn: 1300, Dead: 600},
 		},
@@ -39,11 +40,12 @@ func TestTooManyBad(t *testing.T) {
 		{"mostly good", 0.1, ""},
 		{"mostly bad", 0.1, "1502 of 2003 records"},
 		{"few", 0.1, ""},
+		{"more", 0.1, `11 of 20 rows of operator "more"`},
 		{"clean", 0.1, ""},
 		{"odd", 0.1, `600 of 1300 rows of operator "odd"`},
 		{"odd", 1, ""},
 	} {
-		m := &Machine{set: Settings{MaxBad: c.limit}, manifest: &pb.Manifest{}}
+		m := &Machine{set: Settings{MaxBad: c.limit}, manifest: &pb.Manifest{}, tallies: map[string]tally{}}
 		report := func(dead int64) *pb.Report {
 			return &pb.Report{Operators: []*pb.OperatorCounts{{
 				Name:   c.operator,
@@ -67,6 +69,26 @@ func TestTooManyBad(t *testing.T) {
 		m.manifest = manifest
 		if err := m.tooManyBad(manifest, report(0)); err != nil {
 			t.Errorf("%s without new bad records: %v", c.operator, err)
+		}
+	}
+}
+
+// The limit applies to the rows that partial aggregates stand for, and to each input of a join.
+func TestShareOfLateRows(t *testing.T) {
+	inputs := func(rows, late, otherRows int64) []*pb.InputCounts {
+		return []*pb.InputCounts{{Rows: rows, Late: late}, {Rows: otherRows}}
+	}
+	for name, c := range map[string]struct {
+		reported  []*pb.OperatorCounts
+		bad, rows int64
+	}{
+		"partial aggregates": {[]*pb.OperatorCounts{{RowsIn: 30, LateLetters: 20, Inputs: inputs(900, 20, 0)}}, 20, 900},
+		"two workers":        {[]*pb.OperatorCounts{{RowsIn: 30, LateLetters: 20, Inputs: inputs(30, 20, 0)}, {RowsIn: 70}}, 20, 100},
+		"a small input":      {[]*pb.OperatorCounts{{RowsIn: 920, LateLetters: 20, Inputs: inputs(20, 20, 900)}}, 20, 20},
+		"a replay":           {[]*pb.OperatorCounts{{RowsIn: 20, LateLetters: 20}}, 0, 20},
+	} {
+		if got := tallyOf(c.reported, 20, c.reported[0].RowsIn); got.bad != c.bad || got.rows != c.rows {
+			t.Errorf("%s: %d of %d rows are bad, want %d of %d", name, got.bad, got.rows, c.bad, c.rows)
 		}
 	}
 }

@@ -33,6 +33,7 @@ func (e incompleteViews) Error() string { return e[0].Error }
 type operatorError struct {
 	operator string
 	error
+	badRecords pb.Rejection_BadRecords
 }
 
 func (e operatorError) Unwrap() error { return e.error }
@@ -46,7 +47,9 @@ func rejectionsOf(err error) []*pb.Rejection {
 	if !ok {
 		return nil
 	}
-	return []*pb.Rejection{checkpoint.NewRejection(failed.operator, pb.Rejection_OPERATOR, err.Error())}
+	r := checkpoint.NewRejection(failed.operator, pb.Rejection_OPERATOR, err.Error())
+	r.BadRecords = failed.badRecords
+	return []*pb.Rejection{r}
 }
 
 // fail ends the term with an error, or for a new plan if the job can do without the results that it

@@ -31,7 +31,7 @@ func (m *Machine) tooManyFailing(manifest *pb.Manifest, reports []*pb.Report) er
 		if !m.showsNewFailures(manifest, o.Name, failing) || checksUniqueness(manifest, o.Name) {
 			continue
 		}
-		refuse := func(err error) error { return operatorError{o.Name, base.WithKind(base.Invalid, err)} }
+		refuse := func(err error) error { return operatorError{operator: o.Name, error: base.WithKind(base.Invalid, err)} }
 		label := checkpoint.LabelOf(manifest, o.Name)
 		rows := max(failing, o.RowsIn-o.RowsGone) // a join may fail on more pairs than it has rows
 		fraction := float64(failing) / float64(rows)
@@ -46,7 +46,7 @@ func (m *Machine) tooManyFailing(manifest *pb.Manifest, reports []*pb.Report) er
 			problem = fmt.Sprintf("operator %q fails on %s (stopped by --on-bad-record fail)",
 				label, english.Plural(int(failing), "row", ""))
 			alternative = "remove that flag"
-		case m.set.MaxBad > 0 && rows >= minRecords && fraction > m.set.MaxBad:
+		case m.set.MaxBad > 0 && failing > fewBad && fraction > m.set.MaxBad:
 			problem = fmt.Sprintf("%d of the %d current rows of operator %q are bad (%.3g%%), and --max-bad allows %.3g%%",
 				failing, rows, label, 100*fraction, 100*m.set.MaxBad)
 			alternative = "run with --max-bad 100% (SABOT_MAX_BAD=100%)"

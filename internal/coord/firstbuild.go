@@ -44,7 +44,7 @@ func (m *Machine) checkFirstBuilds(next *pb.Manifest, reports []*pb.Report) erro
 		if problem == "" {
 			continue
 		}
-		err := operatorError{n.Name, base.WithKind(base.Invalid, errors.New(problem))}
+		err := operatorError{operator: n.Name, error: base.WithKind(base.Invalid, errors.New(problem))}
 		if m.canSetAside(rejectionsOf(err)) { // No client may make the job fail.
 			return err
 		}

@@ -107,6 +107,7 @@ type Machine struct {
 	pins      pinning
 	incidents incidents
 	congested []string              // sinks whose sources are paused, as last logged
+	tallies   map[string]tally      // by source or operator: its records in this term
 	advised   map[string]bool       // operators whose remedy for bad records has been logged
 	damage    *damageChange         // for the next manifest; nil: none
 	advice    *pb.Advice            // for the next manifest; nil: no change
@@ -232,6 +233,7 @@ func NewMachine(manifest *pb.Manifest, set Settings, now time.Time) *Machine {
 		next:        max(manifest.Epoch+1, manifest.Floor),
 		garbage:     map[string]bool{},
 		advised:     map[string]bool{},
+		tallies:     map[string]tally{},
 		quarantine:  quarantine{},
 		traffic:     traffic{inflows: map[splitKey]inflow{}},
 		listings:    map[string][]checkpoint.Listing{},

@@ -30,7 +30,7 @@ func (m *Machine) advanceShortRun(now time.Time) bool {
 	if m.stopping || !m.hasReadInput() || m.compacting() {
 		return false
 	}
-	if awaitsRound && (m.stoppedEarly || m.watermarksNeedCommit()) {
+	if awaitsRound && m.stoppedEarly {
 		if m.manifest.Transaction != nil && !m.hasChanges() { // only a barrier shows whether the rest will come
 			m.rounds.epoch = m.manifest.Epoch + 1
 		}
@@ -62,12 +62,6 @@ func (m *Machine) cancelIdleStop() {
 func (m *Machine) hasReadInput() bool {
 	isStable := len(m.listings) == 0 && len(m.missing) == 0 && m.reassign == nil
 	return m.awaitsBuilds(m.rounds.reached) && isStable && m.caughtUp(1)
-}
-
-// watermarksNeedCommit reports whether some watermarks propagate only through the manifest, from
-// active sources to idle sources.
-func (m *Machine) watermarksNeedCommit() bool {
-	return slices.ContainsFunc(m.manifest.Sources, func(s *pb.Source) bool { return s.Component != "" })
 }
 
 // runningCompactions returns the number of compactions whose results the next checkpoint would

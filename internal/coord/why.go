@@ -296,11 +296,7 @@ func (e *explanation) partitions() {
 		}
 	}
 	if lowest == math.MaxInt64 { // no split is active, so use the committed watermark
-		now, idle := checkpoint.SourceWatermark(e.Manifest.Sources...)
-		if idle {
-			return
-		}
-		lowest = int64(now)
+		lowest = int64(checkpoint.SourceWatermark(e.Manifest.Sources...))
 	}
 	var found []string
 	for _, w := range e.Workers {

@@ -40,11 +40,12 @@ var notInDigest = map[string][]string{
 		"Inexact", ".Aggs.Partial", ".Aggs.NullIfPartial",
 	},
 	"a result may tune it, so no other result gets the state; see tuning.go": {
-		"TTL", "Time.MaxDelay", "Time.MaxFuture", "Time.Idle", "Time.FollowsClock", "Time.Ordered",
+		"TTL", "Time.MaxDelay", "Time.MaxFuture", "Time.Idle", "Time.FollowsClock", "Time.Ordered", "Time.DropsLate",
 	},
 	"it belongs to a table, a function or a time zone, and so is the same for all results": {
 		"Source.TimeSpec.MaxDelay", "Source.TimeSpec.MaxFuture", "Source.TimeSpec.Idle", "Source.TimeSpec.FollowsClock",
-		"Source.TimeSpec.Ordered", "Source.SkipLost", "Source.Capture.ChangesOnly", "Source.Capture.Events",
+		"Source.TimeSpec.Ordered", "Source.TimeSpec.DropsLate", "Source.TimeZone",
+		"Source.SkipLost", "Source.Capture.ChangesOnly", "Source.Capture.Events",
 		"Process.Call.TTL", "Process.Call.KeepsState", "Process.Call.Results", "Window.ZoneRules", "Lookup.Columns",
 	},
 	"it follows from the function and its input":                          {"Process.Call.Rows", "Process.Call.TimeColumn"},

@@ -99,8 +99,7 @@ func (d stager) inputWatermark(st stage, watermarks map[uint32]base.Time) base.T
 	}
 	w := base.EndOfTime
 	for _, name := range st.Sources {
-		of, _ := checkpoint.SourceWatermark(d.sourcesOf[name])
-		w = min(w, of)
+		w = min(w, checkpoint.SourceWatermark(d.sourcesOf[name]))
 	}
 	for _, id := range st.From {
 		w = min(w, watermarks[id])

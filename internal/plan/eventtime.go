@@ -18,6 +18,8 @@ type TimeSpec struct {
 	// Ordered is the user's promise that no row of a split is more than MaxDelay out of order. Every row
 	// then advances the watermark at once, even if it is stored, or ahead of the clock.
 	Ordered bool `json:"ordered,omitzero"`
+	// DropsLate means that late rows are only counted, and do not become dead letters.
+	DropsLate bool `json:"drops_late,omitzero"`
 }
 
 // Special values of the idle timeout.
@@ -52,6 +54,27 @@ func (n *Node) EmitsEarly() bool {
 	return (n.Window != nil && n.Window.Early) || (n.Join != nil && n.Join.Early) || n.ClosesAt != ""
 }
 
+// MayMissRows reports whether a row can be late for n, provided that its input has watermarks.
+func (n *Node) MayMissRows() bool {
+	switch {
+	case n.Window != nil:
+		return n.Window.Kind != ClockWindow && n.Window.Kind != CountWindow
+	case n.Process != nil:
+		return n.Process.InTimeOrder
+	}
+	return n.Join != nil || n.Top != nil || n.Over != nil || n.Match != nil || n.ClosesAt != ""
+}
+
+// DropsLate reports whether the user has asked to drop the late rows of all sources that reach a node.
+func (p *Plan) DropsLate(n *Node) bool {
+	for _, source := range p.SourcesOf(n) {
+		if slices.ContainsFunc(p.WatermarksOf(source).Assigners, func(a *Node) bool { return !a.TimeSpec().DropsLate }) {
+			return false
+		}
+	}
+	return true
+}
+
 // JoinsCurrentRows reports whether n is a join with JoinSpec.Current.
 func (n *Node) JoinsCurrentRows() bool { return n.Join != nil && n.Join.Current }
 
@@ -78,16 +101,14 @@ type Watermarks struct {
 	Assigners []*Node
 	MaxDelay  time.Duration // the lowest of their delays
 	Idle      time.Duration // the highest of their idle timeouts; 0: splits are never idle
-	// HasDefaultIdle means that none of them sets an idle timeout, so Idle is DefaultIdle.
-	HasDefaultIdle bool
-	Ordered        bool // all of them have TimeSpec.Ordered
+	Ordered   bool          // all of them have TimeSpec.Ordered
 }
 
 // Timed reports whether the source has watermarks.
 func (w Watermarks) Timed() bool { return len(w.Assigners) > 0 }
 
-// followsClock reports whether the watermark advances while the source is idle.
-func (w Watermarks) followsClock() bool {
+// FollowsClock reports whether the watermark advances while the source is idle.
+func (w Watermarks) FollowsClock() bool {
 	return w.Timed() && !slices.ContainsFunc(w.Assigners, func(n *Node) bool { return !n.TimeSpec().FollowsClock })
 }
 
@@ -96,13 +117,13 @@ func (p *Plan) NeedsLaterRows(n *Node) bool {
 	if n.Window == nil || n.EmitsEarly() || n.Window.Kind == ClockWindow || n.Window.Kind == CountWindow {
 		return false
 	}
-	return !slices.ContainsFunc(p.SourcesOf(n), func(source *Node) bool { return p.WatermarksOf(source).followsClock() })
+	return !slices.ContainsFunc(p.SourcesOf(n), func(source *Node) bool { return p.WatermarksOf(source).FollowsClock() })
 }
 
 // ByClock returns the watermark of a source that is idle at the given time, or the zero time unless it
 // follows the clock. It advances in steps, because each step costs a commit.
 func (w Watermarks) ByClock(now time.Time) time.Time {
-	if !w.followsClock() {
+	if !w.FollowsClock() {
 		return time.Time{}
 	}
 	var delay time.Duration
@@ -171,7 +192,7 @@ func (p *Plan) WatermarksOf(source *Node) (w Watermarks) {
 	if isNeverIdle {
 		w.Idle = 0
 	} else if w.Timed() && w.Idle == 0 {
-		w.Idle, w.HasDefaultIdle = DefaultIdle, true
+		w.Idle = DefaultIdle
 	}
 	return w
 }

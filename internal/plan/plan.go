@@ -38,6 +38,11 @@ type Plan struct {
 	// HasSecrets is set if an expression of Script contains a secret. It stays set for the rest of the
 	// run, because stored errors outlive edits. It is not part of the fingerprint.
 	HasSecrets bool `json:"has_secrets,omitzero"`
+	// HasLocalTimes is set if the job has a time zone, and that applies to its sources and windows. A run that has
+	// begun with a zone but without this flag has stored times and windows in UTC, and keeps them so.
+	HasLocalTimes bool `json:"has_local_times,omitzero"`
+	// KeepsUTC is set for such a run.
+	KeepsUTC bool `json:"-"`
 	// Undos can revert the statements of clients whose views were still being built at the last
 	// start. It is not part of the fingerprint.
 	Undos []Undo `json:"undos,omitempty"`
@@ -351,6 +356,8 @@ type SourceSpec struct {
 	SkipLost bool         `json:"skip_lost,omitempty"` // continue if unread rows have been deleted
 	Capture  *CaptureSpec `json:"capture,omitempty"`   // nil: the source is append-only
 	Constant bool         `json:"constant,omitempty"`  // its rows are part of the program
+	// TimeZone is as in connectors.OpenRequest.
+	TimeZone string `json:"time_zone,omitzero"`
 	// Supplied is as in connectors.SourceCapabilities.
 	Supplied bool `json:"supplied,omitempty"`
 	// History makes the rows of a table that changes an append-only stream. Empty: they are a

@@ -237,6 +237,7 @@ type LookupSpec struct {
 	Where    *Expr     `json:"where,omitempty"`
 	Select   []Expr    `json:"select,omitempty"`
 	Identity string    `json:"identity,omitempty"` // of the table
+	TimeZone string    `json:"time_zone,omitzero"` // as in SourceSpec
 	// Columns and Version describe the table when the job started. They are not part of the
 	// fingerprint, because the table may change.
 	Columns []Column `json:"columns,omitempty"`

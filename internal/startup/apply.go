@@ -76,6 +76,7 @@ func Apply(ctx context.Context, env *Env, d Decision) (Start, error) {
 	if d.Manifest == nil {
 		return a.start, nil
 	}
+	env.warnOfFileOrder(d.Manifest, d.Plan)
 	a.start.MoreRequests = d.Intent.clients.deferred || d.Intent.repairs.deferred
 	a.handOver(ctx)
 	a.recordInstance(ctx, used)
@@ -117,7 +118,9 @@ func (a *applier) prepareJob(ctx context.Context, action Action) (err error) {
 			err = a.sinks.check(ctx, nil)
 		}
 	case RecheckSinks:
-		err = a.sinks.recheck(ctx)
+		if err = a.sinks.recheck(ctx); a.sinks.hasMissed.Load() && a.sinks.resumed != nil {
+			checkpoint.SkipNumbers(a.d.Manifest, a.sinks.resumed, a.env.Clock.Now())
+		}
 	case DiscoverSplits:
 		r := refresher{Lister: NewLister(a.env, a.d.Plan), basis: a.d.basis, manifest: a.d.Manifest}
 		err = r.refresh(ctx)

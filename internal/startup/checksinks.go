@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/sabot-stream/sabot/checkpoint"
@@ -30,6 +31,7 @@ type sinkChecker struct {
 
 	mu        sync.Mutex            // guards inspected while checks run
 	inspected map[string]inspection // by sink: the findings of the checks so far
+	hasMissed atomic.Bool           // a destination could not be compared with the bucket
 }
 
 func newSinkChecker(env *Env, b basis, graph *planner.Graph, manifest *pb.Manifest) *sinkChecker {
@@ -67,8 +69,9 @@ func hasMoved(was *plan.Plan, sink *plan.Node) bool {
 
 // sinkCheck is the check of one sink.
 type sinkCheck struct {
-	run   func(context.Context) error
-	group string // the checks of one group must not run together
+	run            func(context.Context) error
+	numbersOutputs bool   // the destination skips the outputs whose numbers it has passed
+	group          string // the checks of one group must not run together
 }
 
 // groupOf returns the sinkCheck.group of a sink. Destinations that consist of files are independent
@@ -100,7 +103,8 @@ func (c *sinkChecker) checks(names map[string]bool) (all []sinkCheck) {
 		if !ok || n.Spec.Sink == nil || n.Spec.IsMirrorSink() || (names != nil && !names[n.Spec.Name]) {
 			continue
 		}
-		all = append(all, sinkCheck{group: groupOf(n.Spec.Impl), run: func(ctx context.Context) error {
+		numbers := connectors.OfSink(n.Spec.Impl).Transactional
+		all = append(all, sinkCheck{group: groupOf(n.Spec.Impl), numbersOutputs: numbers, run: func(ctx context.Context) error {
 			req := connectors.InspectRequest{
 				Env:            env,
 				Schema:         n.In[0].Columns,
@@ -179,6 +183,9 @@ func (c *sinkChecker) recheck(ctx context.Context) error {
 		}
 		if err == nil || ctx.Err() != nil || isFatal {
 			return err
+		}
+		if check.numbersOutputs {
+			c.hasMissed.Store(true)
 		}
 		c.env.Notice(fmt.Sprintf("Cannot be reached yet, so its rows wait in the bucket: %v", err))
 		return nil

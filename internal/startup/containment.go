@@ -22,7 +22,7 @@ const maxRequiredSplits = 1000
 // computed again from its sources is set aside until that succeeds. Any other result is set aside
 // with a savepoint of its state, until someone accepts the loss. The job stops only if no result
 // would gain from its continuing, or if that avoids the loss: because an edit of the program can be
-// undone, or a database is only unavailable for now.
+// undone, the input can be corrected, or a database is only unavailable for now.
 type Containment struct {
 	Plan          *plan.Plan // bound, and with the connectors of its sinks
 	NoSelfHealing bool       // as in Flags
@@ -83,6 +83,9 @@ func (c Containment) CanSetAside(manifest *pb.Manifest, rejections []*pb.Rejecti
 		if loses && !isOfSource && awaitsUndo(c.Plan, manifest, n) {
 			return false
 		}
+		if loses && c.outlastsBadRecords(n, causes[n], failed) {
+			return false
+		}
 		if loses && c.outlastsOutage(manifest, n, rejections, failed) {
 			return false
 		}
@@ -94,6 +97,31 @@ func (c Containment) CanSetAside(manifest *pb.Manifest, rejections []*pb.Rejecti
 	}
 	// Clients and mirrors may add further results.
 	return !isWorthWaiting && slices.ContainsFunc(c.Plan.Nodes, (*plan.Node).IsCatalog)
+}
+
+// outlastsBadRecords reports whether the job must stop for a result's bad records, so that the result can resume
+// with its state once the input is corrected.
+//
+// If other results accept the same records, they wait only if the script has declared what these records violate. They
+// wait neither for a failing expression or function, nor for a client's view.
+func (c Containment) outlastsBadRecords(n *plan.Node, cause *pb.Rejection, failed []*plan.Node) bool {
+	isOfClient := n.View != nil && slices.ContainsFunc(c.Plan.Script, func(s plan.Statement) bool {
+		return s.View == n.View.Name && s.IsFromClient()
+	})
+	isOfQuery := cause.BadRecords == pb.Rejection_OF_QUERY
+	switch {
+	case cause.BadRecords == pb.Rejection_NONE, isOfClient && isOfQuery:
+		return false
+	case !isOfClient && !isOfQuery:
+		return true
+	}
+	stays := func(result *plan.Node) bool { return !slices.Contains(failed, result) }
+	for _, source := range c.Plan.SourcesOf(n) {
+		if slices.ContainsFunc(resultsAfter(c.Plan, append(twinNames(c.Plan, source.Name), source.Name)...), stays) {
+			return false
+		}
+	}
+	return true
 }
 
 // outlastsOutage reports whether a result can resume with its state once the job reads a whole change

@@ -81,7 +81,7 @@ func (l Lister) listRound(ctx context.Context, manifest *pb.Manifest, sources []
 func (l Lister) listingOf(manifest *pb.Manifest, src *pb.Source) checkpoint.Listing {
 	listing := checkpoint.ListingOf(manifest, src)
 	watermarks := l.watermarks[src.Name]()
-	listing.At, listing.IdleAfter = l.Env.Clock.Now(), idleTimeoutOf(src, watermarks)
+	listing.At, listing.IdleAfter = l.Env.Clock.Now(), watermarks.Idle
 	listing.WholeOf = wholeOf(l.Plan.Node(src.Name))
 	listing.Unordered = isUnordered(watermarks)
 	listing.ByClock = watermarks.ByClock(listing.At)

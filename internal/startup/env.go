@@ -78,7 +78,15 @@ func (e *Env) ForConnectors(run string) connectors.Env {
 	if e.instance.Load() == nil {
 		e.instance.CompareAndSwap(nil, new(ownership.NewID(env.Job, e.Bucket)))
 	}
-	env.Instance = *e.instance.Load()
+	env.Instance, env.Bucket = *e.instance.Load(), e.Bucket
+	for _, n := range e.Job.Outline.Nodes {
+		if sink, ok := n.Impl.(connectors.OwnedSink); ok {
+			env.Outputs = append(env.Outputs, sink.Place())
+		}
+	}
+	if sink, ok := e.Job.DeadLetters.(connectors.OwnedSink); ok {
+		env.Outputs = append(env.Outputs, sink.Place())
+	}
 	return env
 }
 

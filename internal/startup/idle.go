@@ -9,50 +9,31 @@ import (
 	"github.com/sabot-stream/sabot/internal/plan"
 )
 
-// RestoreIdleness carries the idle time of splits and sources over to an --until-idle run, which
+// RestoreIdleness carries the idle time of the sources that follow the clock over to an --until-idle run, which
 // may be shorter than the idle timeout. Other runs restart the timeout.
 func RestoreIdleness(manifest *pb.Manifest, p *plan.Plan, untilIdle bool, at time.Time) {
 	now := at.UnixMicro()
 	for _, src := range manifest.Sources {
-		if !untilIdle {
-			src.FinishedUs, src.Idle = 0, false
-		}
 		watermarks := p.WatermarksOf(p.Node(src.Name))
-		timeout, last := watermarks.Idle, int64(0)
+		carries := untilIdle && watermarks.FollowsClock()
+		last := int64(0)
 		for _, s := range src.Splits {
 			s.SilentUs = 0
-			switch {
-			case timeout == 0:
+			if watermarks.Idle == 0 {
 				s.ReadUs = 0 // read times are not tracked without a timeout
-			case untilIdle:
+			} else if carries {
 				// A split has no read time if it is new or was not tracked.
 				s.ReadUs = cmp.Or(s.ReadUs, manifest.CommittedUs, now)
 				last = max(last, s.ReadUs)
 				s.SilentUs = max(0, now-s.ReadUs)
 			}
 		}
-		if idleTimeoutOf(src, watermarks) > 0 {
+		if carries {
 			src.FinishedUs = cmp.Or(src.FinishedUs, last) // a discovery resets it if a split is open
+		} else {
+			src.FinishedUs, src.Idle = 0, false
 		}
 	}
-	skipEmptySplits(manifest, p, untilIdle)
-}
-
-// skipEmptySplits sets pb.Source.SkipsEmpty. Without it, the first short run over a topic with an empty
-// partition would close no window.
-func skipEmptySplits(manifest *pb.Manifest, p *plan.Plan, untilIdle bool) {
-	for _, src := range manifest.Sources {
-		src.SkipsEmpty = untilIdle && p.WatermarksOf(p.Node(src.Name)).HasDefaultIdle
-	}
-}
-
-// idleTimeoutOf returns how long a source may be without open splits before it is idle, or 0 for never.
-// Recording that takes commits, so the default applies only if another source could wait for this one.
-func idleTimeoutOf(src *pb.Source, w plan.Watermarks) time.Duration {
-	if w.HasDefaultIdle && src.Component == "" {
-		return 0
-	}
-	return w.Idle
 }
 
 // assumeTruncated holds the watermark of a new source whose description may be the first page of a

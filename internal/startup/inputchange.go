@@ -133,6 +133,17 @@ func (a *analysis) warnOfSwappedNames() {
 	}
 }
 
+// warnOfUTC reminds the user of a job that still reads its streams, and aligns its windows, in UTC.
+func (a *analysis) warnOfUTC() {
+	isAffected := func(n *plan.Node) bool {
+		return n.Window != nil || (n.Source != nil && n.Source.Capture == nil && !n.Source.Constant && !n.Source.Requests)
+	}
+	if a.Plan.KeepsUTC && slices.ContainsFunc(a.Plan.Nodes, isAffected) {
+		a.notice("Warning: this run has begun before time zones applied to sources and windows, so it keeps them in UTC. " +
+			"To apply its zone to them, start over with --fresh.")
+	}
+}
+
 // splitsChanged reports whether a source with fixed splits differs from the manifest.
 func (a *analysis) splitsChanged(manifest *pb.Manifest) bool {
 	for _, src := range a.input.entries(a.intent) {

@@ -34,7 +34,6 @@ func (a *analysis) newRun(run string) error {
 		a.refill(manifest)
 	}
 	setComponents(manifest, a.Plan)
-	skipEmptySplits(manifest, a.Plan, a.intent.UntilIdle)
 	assumeTruncated(manifest, a.Plan)
 	orderSplits(manifest, a.Plan)
 	return nil

@@ -86,6 +86,7 @@ func (a *analysis) continueInput() error {
 	}
 	a.recordOmittedColumns()
 	a.warnOfSwappedNames()
+	a.warnOfUTC()
 	setComponents(a.Manifest, a.Plan)
 	orderSplits(a.Manifest, a.Plan)
 	a.resnapshot()

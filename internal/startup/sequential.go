@@ -1,6 +1,7 @@
 package startup
 
 import (
+	"fmt"
 	"slices"
 
 	"github.com/sabot-stream/sabot/checkpoint"
@@ -34,6 +35,25 @@ func orderSplits(manifest *pb.Manifest, p *plan.Plan) {
 		src.TwinsDiffer = src.TwinsDiffer && src.Twins != ""
 	}
 	checkpoint.ColocateTwins(manifest)
+}
+
+// warnOfFileOrder tells the user if a result depends on the order of files that are not in the order of their
+// names. Their times may say only how they were copied.
+func (e *Env) warnOfFileOrder(manifest *pb.Manifest, p *plan.Plan) {
+	for _, src := range manifest.Sources {
+		n := p.Node(src.Name)
+		if caps := connectors.OfSource(n.Impl); !src.Sequential || !caps.OrderedSplits || caps.StrictOrder {
+			continue
+		}
+		unread := slices.DeleteFunc(slices.Clone(src.Splits), (*pb.Split).GetEnded)
+		for i := 1; i < len(unread); i++ {
+			if first, then := unread[i-1].Id, unread[i].Id; first > then {
+				e.warnOf(n.QualifiedName())(fmt.Sprintf("the results depend on the order of its files, and it reads %s before "+
+					"%s, which was modified later: set order = 'name' or order = 'time' to choose", first, then))
+				break
+			}
+		}
+	}
 }
 
 // twinsOf returns the sources that read the same table as a source, including itself.

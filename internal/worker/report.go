@@ -105,6 +105,8 @@ func reportFinished(r *pb.Report, manifest *pb.Manifest) {
 			Interrupted:  s.Interrupted,
 			DeferredUs:   s.DeferredUs,
 			Ahead:        s.Ahead,
+			Trail:        s.Trail,
+			StrayUs:      s.StrayUs,
 		})
 	}
 	for st, p := range checkpoint.PartitionsOf(manifest, r.Group) {

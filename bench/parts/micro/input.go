@@ -102,7 +102,7 @@ func (c *collector) DeadKey(key []byte, _ base.Time, reason error) error {
 
 func (c *collector) Dropped(int) {}
 
-func (c *collector) CountLate(int64) {}
+func (c *collector) Missed(*batch.Batch, int, bool) error { return nil }
 
 // CountStale implements operator.Collector.
 func (c *collector) CountStale(int64) {}

@@ -138,6 +138,18 @@ func IsPartial(b *batch.Batch) bool {
 	return b.Schema.HasMetadata() && b.Schema.Metadata().FindKey(partialKey) >= 0
 }
 
+// InputRows returns the number of selected rows of b or, if they are partial aggregates, of the rows that they stand for.
+func InputRows(b *batch.Batch) (n int64) {
+	if !IsPartial(b) {
+		return int64(b.Len())
+	}
+	weights := batch.Int64s(b.Cols[len(b.Cols)-1])
+	for _, i := range operator.Selected(b, nil) {
+		n += weights[i]
+	}
+	return n
+}
+
 // PartialColumns returns a batch of partial aggregates as accumulators, indexed by row. The last
 // column is the input row count. The result is valid until b is released.
 func (g *List) PartialColumns(b *batch.Batch) []objstate.Column {

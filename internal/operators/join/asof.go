@@ -129,8 +129,7 @@ func (a *asOf) Batch(in int, b *batch.Batch, out operator.Collector) error {
 		cols[i] = b.Cols[c]
 	}
 	if in == 1 && a.change >= 0 {
-		a.addVersions(b, cols, out)
-		return nil
+		return a.addVersions(b, cols, out)
 	}
 	var rows, late []int32
 	var entries []uint32

@@ -61,14 +61,14 @@ func (j *join) horizon() base.Time {
 	return max(closed, objstate.ExpiredAt(j.watermark, 0))
 }
 
-// handleMissedPartners counts the rows of the batch that may have missed a match as late. It runs after the
+// handleMissedPartners reports the rows of the batch that may have missed a match as late. It runs after the
 // probe. These rows still join the partners that remain, but are never emitted as unmatched.
-func (j *join) handleMissedPartners(out operator.Collector) {
+func (j *join) handleMissedPartners(out operator.Collector) error {
 	me, horizon := j.state[j.in], j.horizon()
 	if j.replaying || (!me.expiry.isProven() && horizon == base.NoTime) {
-		return
+		return nil
 	}
-	latest, until, missed := j.latest, me.expiry.until != "", int64(0)
+	latest, until := j.latest, me.expiry.until != ""
 	for v := range j.probes {
 		x := &j.probes[v]
 		at := base.Time(j.b.Times[x.row])
@@ -81,14 +81,16 @@ func (j *join) handleMissedPartners(out operator.Collector) {
 		case me.expiry.window: // addWindowProbes has skipped the closed windows
 		case me.uniquePartner && x.keyFound, me.dropOnMatch && x.degree > 0: // no other partner could change the result
 		default:
-			missed++
+			if err := out.Missed(j.b, int(x.row), true); err != nil {
+				return err
+			}
 			if me.outer {
 				x.degree = max(x.degree, 1) // suppresses the outer row
 			}
 		}
 	}
 	j.latest = latest
-	out.CountLate(missed)
+	return nil
 }
 
 // Latest implements operator.Finalizer.

@@ -178,7 +178,9 @@ func (j *join) process(in int, b *batch.Batch, out operator.Collector) error {
 	if err := j.probe(out); err != nil {
 		return err
 	}
-	j.handleMissedPartners(out)
+	if err := j.handleMissedPartners(out); err != nil {
+		return err
+	}
 	if err := j.emitAndStore(out); err != nil || len(j.late) == 0 {
 		return err
 	}
@@ -266,7 +268,9 @@ func (j *join) prepareProbes(out operator.Collector) error {
 		at := base.Time(0)
 		switch {
 		case e.window:
-			j.addWindowProbes(row, slot, null, horizon, out)
+			if err := j.addWindowProbes(row, slot, null, horizon, out); err != nil {
+				return err
+			}
 			continue
 		case e.ttl > 0:
 			j.addProbe(row, slot, j.ttl.expiryOf(b, row, e.ttl), null)
@@ -295,11 +299,11 @@ func (j *join) addProbe(row int32, slot uint32, at base.Time, null bool) {
 }
 
 // addWindowProbes adds a probe for each of the row's windows that ends after the horizon.
-func (j *join) addWindowProbes(row int32, slot uint32, null bool, horizon base.Time, out operator.Collector) {
+func (j *join) addWindowProbes(row int32, slot uint32, null bool, horizon base.Time, out operator.Collector) error {
 	n, t := len(j.probes), j.b.Times[row]
 	if !calendar.InRange(t) { // the bounds of its windows could overflow
 		j.late = append(j.late, row)
-		return
+		return nil
 	}
 	// Consecutive rows usually share a slice, and therefore their windows.
 	if len(j.windowEnds) == 0 || t < j.sliceStart || t >= j.windowEnds[0] {
@@ -317,8 +321,9 @@ func (j *join) addWindowProbes(row int32, slot uint32, null bool, horizon base.T
 	if len(j.probes) == n {
 		j.late = append(j.late, row)
 	} else if base.Time(j.windowEnds[0]) <= horizon {
-		out.CountLate(1)
+		return out.Missed(j.b, int(row), true)
 	}
+	return nil
 }
 
 // isDuplicate reports whether a unique side has seen the key before, in this batch or in its table.

@@ -110,6 +110,7 @@ func newFinder(n *operator.Node, p *lookupPlan, lane operator.Lane) (finder, err
 	switch t := n.Spec.Impl.(type) {
 	case connectors.WholeTable:
 		whole := &wholeFinder{table: t, key: p.keys[1], schema: n.In[1].Columns, external: lane.External}
+		whole.zone = n.Spec.Lookup.TimeZone
 		if n.In[0].Changelog {
 			whole.version = p.spec.Version
 		}

@@ -26,6 +26,7 @@ type wholeFinder struct {
 	key      []arrow.Field
 	schema   *arrow.Schema // the columns in use
 	external external
+	zone     string // as in connectors.OpenRequest.TimeZone
 	version  string // the required version; empty for any
 	rows     *tableInMemory
 }
@@ -63,7 +64,7 @@ func (f *wholeFinder) read(ctx context.Context, env connectors.Env, clients conn
 			"are retracted would find other rows than before: use --resnapshot with the name of "+
 			"the captured table from which the rows come, if any, or start over with --fresh"))
 	}
-	req := connectors.OpenRequest{Env: env, Schema: f.schema, SharedClient: clients}
+	req := connectors.OpenRequest{Env: env, Schema: f.schema, SharedClient: clients, TimeZone: f.zone}
 	for _, field := range all.Fields() {
 		req.Columns = append(req.Columns, field.Name)
 	}

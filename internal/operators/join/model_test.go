@@ -344,10 +344,9 @@ func (g *joinRig) Dropped(int) {}
 // CountStale implements Collector.
 func (g *joinRig) CountStale(int64) {}
 
-func (g *joinRig) CountLate(rows int64) {
-	if rows > 0 {
-		g.t.Errorf("%d rows count as late, but none is behind the watermark", rows)
-	}
+func (g *joinRig) Missed(*batch.Batch, int, bool) error {
+	g.t.Error("a row counts as late, but none is behind the watermark")
+	return nil
 }
 
 // randomJoin returns a random join of two inputs, each with random traits.

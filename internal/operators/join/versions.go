@@ -16,7 +16,7 @@ import (
 // numbers that order the rows of one time do not survive a restart.
 
 // addVersions stores a batch of the history, whose stored columns are cols.
-func (a *asOf) addVersions(b *batch.Batch, cols []arrow.Array, out operator.Collector) {
+func (a *asOf) addVersions(b *batch.Batch, cols []arrow.Array, out operator.Collector) error {
 	buffered := &a.inputs[1]
 	buffered.rows.Bind(cols)
 	a.latest.rows.Bind(cols)
@@ -34,10 +34,14 @@ func (a *asOf) addVersions(b *batch.Batch, cols []arrow.Array, out operator.Coll
 			continue
 		}
 		a.applyLate(slot, row, at)
-		if op != connectors.OpDelete { // an update has both, and counts once
-			out.CountLate(1)
+		if op == connectors.OpDelete { // an update has both, and counts once
+			continue
+		}
+		if err := out.Missed(b, int(row), true); err != nil {
+			return err
 		}
 	}
+	return nil
 }
 
 // supersede removes the buffered changes that a new one overrules: any with the same time and,

@@ -146,12 +146,13 @@ type Finalizer interface {
 type Collector interface {
 	// Emit sends b downstream, taking ownership of one reference.
 	Emit(b *batch.Batch) error
-	// Late sends the selected rows of b to the node's late output, if it has one, and counts them.
-	// It takes ownership of one reference.
+	// Late sends the selected rows of b, which the operator has not used, to the node's late output or else
+	// to the job's dead letters. It takes ownership of one reference.
 	Late(b *batch.Batch) error
-	// CountLate counts late rows without sending them to the late output. They were either processed
-	// but may be missing from some results, or they arrived as partial aggregates.
-	CountLate(rows int64)
+	// Missed reports that row i of b is late, but does not send it to the late output. Either the operator has used
+	// the row, although some final results may lack it, or the row does not have the columns of that output. The
+	// caller keeps its reference of b.
+	Missed(b *batch.Batch, i int, isUsed bool) error
 	// CountStale counts change events that are skipped because their key has a later change.
 	CountStale(rows int64)
 	// Dead sends row i of b to the job's dead letters. i is an index into the columns, not into the

@@ -79,7 +79,12 @@ func (l *keepLast) Batch(_ int, b *batch.Batch, out operator.Collector) error {
 		if int(slot) >= len(l.positions) {
 			l.positions = operator.Resized(l.positions, int(slot)+1+int(slot)/2)
 		}
-		l.add(slot, l.sel[k], b.Times[l.sel[k]], out)
+		row := l.sel[k]
+		if mayHaveMissed := l.add(slot, row, b.Times[row]); mayHaveMissed {
+			if err := out.Missed(b, int(row), true); err != nil {
+				return err
+			}
+		}
 	}
 	if err := emitLate(b, l.late, out); err != nil {
 		return err
@@ -88,27 +93,26 @@ func (l *keepLast) Batch(_ int, b *batch.Batch, out operator.Collector) error {
 	return l.endBatch(len(now.changed), out)
 }
 
-// add adds a row to its run. A row that bridges the gap between two runs merges them.
-func (l *keepLast) add(slot uint32, row int32, at int64, out operator.Collector) {
+// add adds a row to its run. A row that bridges the gap between two runs merges them. It reports
+// whether the row might have continued a run that has expired.
+func (l *keepLast) add(slot uint32, row int32, at int64) (mayHaveMissed bool) {
 	run, before := l.findRuns(slot, at)
 	due := min(base.Time(at), operator.LastDue-1-l.within) + l.within + 1
 	if run == objstate.NoSlot && due <= objstate.ExpiredAt(l.watermark, 0) {
 		l.late = append(l.late, row)
-		return
+		return false
 	}
 	// A late row that starts a run, or moves its start, might have continued an expired run.
 	t := base.Time(at)
 	late := t < l.watermark || t <= l.closed
-	if late && before == objstate.NoSlot && (run == objstate.NoSlot || at < l.runs.Cols[firstOfRun].Ints[run]) {
-		out.CountLate(1)
-	}
+	mayHaveMissed = late && before == objstate.NoSlot && (run == objstate.NoSlot || at < l.runs.Cols[firstOfRun].Ints[run])
 	l.latest = max(l.latest, base.Time(at))
 	if run == objstate.NoSlot {
 		l.recordOld(slot)
 		run = l.runs.Put(slot, due, nil)
 		l.runs.Cols[firstOfRun].Ints[run] = at
 		l.set(run, row, at)
-		return
+		return mayHaveMissed
 	}
 	// Merge into the later run, whose last row supersedes the earlier run's.
 	first := min(at, l.runs.Cols[firstOfRun].Ints[run])
@@ -126,6 +130,7 @@ func (l *keepLast) add(slot uint32, row int32, at int64, out operator.Collector)
 		l.runs.Touch(run)
 		l.runs.Cols[firstOfRun].Ints[run] = first
 	}
+	return mayHaveMissed
 }
 
 // Latest implements Closer.

@@ -122,17 +122,19 @@ type settling struct {
 // Batch implements operator.Operator.
 func (s *settling) Batch(in int, b *batch.Batch, out operator.Collector) error {
 	rows := s.all.Of(b)
-	onTime, late := make([]int32, 0, len(rows)), int64(0)
+	onTime := make([]int32, 0, len(rows))
 	for _, row := range rows {
 		t := base.Time(b.Times[row])
 		if t >= s.watermark && t > s.closed {
 			onTime = append(onTime, row)
 			s.oldest, s.latest = min(s.oldest, t), max(s.latest, t)
 		} else if b.Signs == nil || b.Signs[row] > 0 {
-			late++
+			if err := out.Missed(b, int(row), false); err != nil {
+				b.Release()
+				return err
+			}
 		}
 	}
-	out.CountLate(late)
 	switch len(onTime) {
 	case 0:
 		b.Release()

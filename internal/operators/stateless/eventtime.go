@@ -32,9 +32,9 @@ type TimeAssigner struct {
 	spec    *plan.TimeSpec
 	program *kernel.Program
 
-	// The rows since the last call to TakeWatermark.
-	highest int64
-	ahead   timers.Pending
+	// The rows since the last call to TakeWatermarks.
+	peak  timers.Peak
+	ahead timers.Pending
 }
 
 // NewTimeAssigner returns an assigner for rows with the given columns, or nil if spec has no event
@@ -44,30 +44,36 @@ func NewTimeAssigner(spec *plan.TimeSpec, columns *arrow.Schema) (*TimeAssigner,
 	if p == nil {
 		return nil, err
 	}
-	return &TimeAssigner{From: Earliest, Until: math.MaxInt64, spec: spec, program: p, highest: int64(base.NoTime)}, nil
+	return &TimeAssigner{From: Earliest, Until: math.MaxInt64, spec: spec, program: p, peak: timers.NoPeak()}, nil
 }
 
-// TakeWatermark returns the watermark of the rows since its last call, or base.NoTime if there were
-// none. Those that were ahead of the clock count only in the second result. A source lane calls it
-// after each batch, and thereby attributes it to the batch's split.
-func (a *TimeAssigner) TakeWatermark() (base.Time, timers.Pending) {
-	w, ahead := base.Time(a.highest), a.ahead
-	a.highest, a.ahead = int64(base.NoTime), timers.Pending{}
-	if w == base.NoTime {
-		return w, ahead
-	}
-	return a.WatermarkAt(w), ahead
+// TakeWatermarks returns the watermarks of the rows since its last call. Those that were ahead of the
+// clock count only in the second result. A source lane calls it after each batch, and thereby attributes
+// them to the batch's split.
+func (a *TimeAssigner) TakeWatermarks() (timers.Peak, timers.Pending) {
+	peak, ahead := a.peak, a.ahead
+	a.peak, a.ahead = timers.NoPeak(), timers.Pending{}
+	peak.Top, peak.Second = peak.Top.Delayed(a.delay()), peak.Second.Delayed(a.delay())
+	return peak, ahead
 }
+
+// Trusted returns the highest watermark of a peak that does not stem from a stray time.
+func (a *TimeAssigner) Trusted(peak *timers.Peak, now time.Time) base.Time {
+	if a.spec.Ordered {
+		return peak.Top
+	}
+	return peak.Trusted(a.WatermarkAt(base.TimeOf(now)), a.delay())
+}
+
+func (a *TimeAssigner) delay() base.Time { return base.Time(a.spec.MaxDelay.Microseconds()) }
 
 // WatermarkAt returns the watermark of a row with the given event time.
-func (a *TimeAssigner) WatermarkAt(t base.Time) base.Time {
-	return t - base.Time(a.spec.MaxDelay.Microseconds())
-}
+func (a *TimeAssigner) WatermarkAt(t base.Time) base.Time { return t - a.delay() }
 
 // observe records a valid event time, which is ahead of the clock if it exceeds present.
 func (a *TimeAssigner) observe(t, present int64) {
 	if t <= present {
-		a.highest = max(a.highest, t)
+		a.peak.Add(base.Time(t))
 	} else {
 		a.ahead = a.ahead.With(timers.PendingAt(a.WatermarkAt(base.Time(t))))
 	}
@@ -97,8 +103,8 @@ func (a *TimeAssigner) Assign(
 			top, bottom = max(top, t), min(bottom, t)
 		}
 		if top <= limit && bottom >= max(Earliest, a.From) && top < a.Until {
-			if top <= present {
-				a.highest = max(a.highest, top)
+			if top <= present && b.N > 1 && (a.spec.Ordered || base.Time(top-bottom) <= timers.MinStrayLead) {
+				a.peak.Append(timers.Peak{Top: base.Time(top), Second: base.Time(bottom), Rows: int64(b.N)})
 				return nil
 			}
 			for _, t := range b.Times {

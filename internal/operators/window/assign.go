@@ -108,22 +108,35 @@ func (w *window) openSlice(slice int, from, to int64) {
 	w.single = w.single && len(of) < 2
 }
 
-// countPartlyLate counts the rows that missed some of their windows. For partial aggregates,
+// reportPartlyLate reports the rows that have missed some of their windows. For partial aggregates,
 // weights holds the input row count of each; otherwise it is nil.
-func (w *window) countPartlyLate(weights []int64, out operator.Collector) {
+func (w *window) reportPartlyLate(b *batch.Batch, weights []int64, out operator.Collector) error {
 	if len(w.partlyLate) == 0 {
-		return
+		return nil
 	}
-	late := int64(0)
 	for k, row := range w.rows {
-		switch _, partial := slices.BinarySearch(w.partlyLate, w.sliceOf[k]); {
-		case partial && weights != nil:
-			late += weights[row]
-		case partial:
-			late++
+		if _, isPartlyLate := slices.BinarySearch(w.partlyLate, w.sliceOf[k]); !isPartlyLate {
+			continue
+		}
+		if err := reportMissed(b, row, weights, true, out); err != nil {
+			return err
 		}
 	}
-	out.CountLate(late)
+	return nil
+}
+
+// reportMissed reports a late row, or each of the rows for which a partial aggregate stands.
+func reportMissed(b *batch.Batch, row int32, weights []int64, isUsed bool, out operator.Collector) error {
+	rows := int64(1)
+	if weights != nil {
+		rows = weights[row]
+	}
+	for range rows {
+		if err := out.Missed(b, int(row), isUsed); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // target returns the index of a window or pane in w.targets, adding it if necessary.

@@ -14,7 +14,10 @@ func (w *window) mergePartials(b *batch.Batch, out operator.Collector) error {
 	w.panes.beginPartials()
 	w.assign(b)
 	from := w.aggs.PartialColumns(b)
-	w.countPartlyLate(from[len(from)-1].Ints, out)
+	weights := from[len(from)-1].Ints
+	if err := w.reportPartlyLate(b, weights, out); err != nil {
+		return err
+	}
 	w.scatter(b)
 	if err := w.withdrawTargets(out); err != nil {
 		return err
@@ -30,11 +33,11 @@ func (w *window) mergePartials(b *batch.Batch, out operator.Collector) error {
 	if err := w.panes.end(w.targets, out); err != nil {
 		return err
 	}
-	late := int64(0)
 	for _, row := range w.late {
-		late += from[len(from)-1].Ints[row]
+		if err := reportMissed(b, row, weights, false, out); err != nil {
+			return err
+		}
 	}
-	out.CountLate(late)
 	return w.refire(out)
 }
 

@@ -140,7 +140,9 @@ func (s *sessions) Batch(_ int, b *batch.Batch, out operator.Collector) error {
 	for k := s.extend(b, 0); k < len(s.slots); k = s.extend(b, k+1) {
 		row, slot := rowOf(b, k), s.slots[k]
 		if s.mayMissSession(slot, b.Times[row]) {
-			out.CountLate(1)
+			if err := out.Missed(b, int(row), true); err != nil {
+				return err
+			}
 		}
 		if s.tryAssign(row, slot, b.Times[row]) {
 			continue

@@ -132,7 +132,9 @@ func (w *window) Batch(_ int, b *batch.Batch, out operator.Collector) error {
 		return err
 	}
 	w.assign(b)
-	w.countPartlyLate(nil, out)
+	if err := w.reportPartlyLate(b, nil, out); err != nil {
+		return err
+	}
 	if err := w.update(b, out); err != nil {
 		return err
 	}

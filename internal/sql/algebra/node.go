@@ -127,7 +127,8 @@ type Table struct {
 	Fixed       bool   // the job reads it once, and it then ends
 	ProcTime    string // a column of Schema that is declared AS PROCTIME(), which Source lacks
 	// Lookup is the connector for lookups. It is nil if the table has none.
-	Lookup connectors.Table
+	Lookup     connectors.Table
+	LookupZone string // as in plan.LookupSpec.TimeZone
 
 	// Narrow returns a table that has the rows of a demand, and may lack the others. It may be nil.
 	Narrow func(Demand) *Table

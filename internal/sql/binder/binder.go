@@ -88,6 +88,7 @@ type Env struct {
 	// MaxDepth limits the steps of a recursive query that is kept up to date; 0: DefaultMaxDepth.
 	MaxDepth int
 
+	KeepsUTC    bool   // sources and windows ignore Zone; see plan.Plan.HasLocalTimes
 	NotesZones  bool   // fill in Binder.Zones, which takes time
 	LiteralZone string // the time zone of timestamptz literals; defaults to Zone
 

@@ -344,6 +344,7 @@ func (b *Binder) windowFunction(f *parser.TableFunction, outer *scope) source {
 	}
 	w := k.assignWindows(f, f.Name, args[1:], k.exprs(partition))
 	k.applyWindowOptions(f, w, in.names.columns)
+	k.checkZone(f, w)
 	t := windowedTable(in.names, w)
 	return source{node: k.node, names: b.aliased(t, f.Alias)}
 }

@@ -104,6 +104,7 @@ func (k *block) assignWindows(at node, function string, args []parser.Expr, part
 			function, types.Name(k.MustTypeOf(t)))
 	}
 	w := &algebra.TimeWindow{WindowSpec: k.windowLengths(function, args[1:]), Time: k.column(at, "time", t)}
+	k.alignToZone(w)
 	w.Start, w.End = k.New("start", k.Type(w.Time)), k.New("end", k.Type(w.Time))
 	k.windowBounds[w.Start], k.windowBounds[w.End] = windowBound{windowStart, w}, windowBound{windowEnd, w}
 	n := &algebra.Node{Op: algebra.TimeWindowOp, Window: w}
@@ -134,6 +135,7 @@ func (k *block) groupWindow(groupBy []parser.Expr) []parser.Expr {
 		partition = k.exprs(others)
 	}
 	w := k.assignWindows(c, c.Name, c.Args, partition)
+	k.checkZone(c, w)
 	k.groupedBy = groupWindow{c.Name, k.exprs(c.Args), w}
 	return append(others, &bound{c.Span, plan.Col(w.Start)}, &bound{c.Span, plan.Col(w.End)})
 }

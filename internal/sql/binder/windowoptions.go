@@ -35,6 +35,27 @@ func (k *block) windowLengths(function string, args []parser.Expr) plan.WindowSp
 	return w
 }
 
+// zoneStep divides the offsets of all time zones, so windows whose slide divides it are the same in all of them.
+const zoneStep = 15 * time.Minute
+
+// alignToZone lets windows of instants follow the time zone, so that a window of a day is the day of at::date. The
+// argument time_zone may still replace it.
+func (k *block) alignToZone(w *algebra.TimeWindow) {
+	isFine := w.SlideMonths == 0 && zoneStep%w.Slide == 0
+	if k.env.Zone == "" || k.env.KeepsUTC || w.Kind == plan.SessionWindow || isFine || !types.HasZone(k.Type(w.Time)) {
+		return
+	}
+	w.TimeZone = k.env.Zone
+}
+
+// checkZone fails if the windows cannot have the zone that alignToZone has given them.
+func (k *block) checkZone(at node, w *algebra.TimeWindow) {
+	if _, err := w.Normalized(); err != nil && w.TimeZone != "" && w.TimeZone == k.env.Zone {
+		k.fail(at, sqlstate.InvalidParameter, "these windows follow the time zone, which must then have a name such as "+
+			"'Europe/Paris' instead of %q: SET TIME ZONE to such a name, or pass one as time_zone", w.TimeZone)
+	}
+}
+
 // windowLength evaluates an interval. Exactly one of the results is positive.
 func (k *block) windowLength(tree parser.Expr) (months int, fixed time.Duration) {
 	v, null := k.constant(tree, "a window length", types.Interval)
@@ -100,7 +121,11 @@ func (k *block) setWindowOption(w *algebra.TimeWindow, name string, tree parser.
 	default:
 		w.TimeZone = v.Bytes
 	}
-	k.checkWindows(tree, w.WindowSpec)
+	checked := w.WindowSpec
+	if name != "time_zone" { // A later argument may replace the zone.
+		checked.TimeZone = ""
+	}
+	k.checkWindows(tree, checked)
 }
 
 func (k *block) lateOutput(tree parser.Expr, columns []Output) (out algebra.LateOutput) {

@@ -1,12 +1,14 @@
 package declared
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/apache/arrow-go/v18/arrow"
 
+	"github.com/sabot-stream/sabot/arrow/calendar"
 	"github.com/sabot-stream/sabot/arrow/types"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/formats"
@@ -37,6 +39,9 @@ func (s *Source) Bind(described *arrow.Schema, env binder.Env) (*Rows, error) {
 	r.Name, r.Changing = s.Name, connectors.OfSource(s.Input).IsChangelog()
 	r.Fixed = connectors.OfSource(s.Input).Fixed && !r.Changing
 	r.Collation = connectors.DefaultCollation(described)
+	if _, isCaptured := connectors.AsCapture(s.Input); !isCaptured && !env.KeepsUTC && !calendar.IsUTC(cmp.Or(env.Zone, "UTC")) {
+		r.Options.TimeZone = env.Zone
+	}
 	fields, columns := s.storedColumns(o, described.Fields())
 	if o.Err != nil {
 		return nil, o.Err
@@ -47,7 +52,7 @@ func (s *Source) Bind(described *arrow.Schema, env binder.Env) (*Rows, error) {
 	}
 	r.JSONCollations = jsonCollationsOf(r.Columns, described) // with the computed columns
 	if len(r.added()) == 0 && !r.Changing {
-		r.Lookup = s.LookupTable()
+		r.Lookup, r.LookupZone = s.LookupTable(), r.Options.TimeZone
 	}
 	for i := range s.stored {
 		r.Checks = append(r.Checks, s.checks(i)...)
@@ -339,7 +344,7 @@ func (s *Source) setEventTime(o *Options, r *Rows) {
 		s.checkWatermarkType(o, typ)
 		t.Expr, t.IsColumn = r.Columns[i].As(""), r.Columns[i].Op == plan.OpCol
 	}
-	r.Time, r.Options.TimeSpec = t.Expr, t.Spec()
+	r.Time, r.Options.TimeSpec = t.Expr, t.InZone(r.Options.TimeZone).Spec()
 }
 
 // checkWatermarkType refuses a watermark on a number or a string. The engine would advise the options

@@ -374,29 +374,15 @@ func readsChanges(o *Options, n *option.Node) bool {
 // declaration itself tells names apart by their case.
 func (t *Table) marked() []arrow.Field {
 	fields := t.Columns.Fields()
-	twins := caseTwins(fields)
+	ignoresCase := formats.MayIgnoreCase(fields)
 	for i, f := range fields {
-		nestedTwins := types.Contains(f.Type, func(t arrow.DataType) bool {
-			s, ok := t.(*arrow.StructType)
-			return ok && len(caseTwins(s.Fields())) > 0
-		})
-		fields[i] = formats.SQLColumn(f, !t.stored[i].Name.Quoted && !nestedTwins && !twins[f.Name])
-	}
-	return fields
-}
-
-// caseTwins returns the names that differ from another one only in case.
-func caseTwins(fields []arrow.Field) map[string]bool {
-	twins, first := map[string]bool{}, map[string]string{}
-	for _, f := range fields {
-		folded := strings.ToLower(strings.ToUpper(f.Name)) // some letters have two lower-case forms
-		if other, ok := first[folded]; !ok {
-			first[folded] = f.Name
-		} else if other != f.Name {
-			twins[f.Name], twins[other] = true, true
+		if t.stored[i].Type == nil {
+			fields[i] = formats.InferredColumn(f, ignoresCase[i])
+		} else {
+			fields[i] = formats.SQLColumn(f, !t.stored[i].Name.Quoted && ignoresCase[i])
 		}
 	}
-	return twins
+	return fields
 }
 
 // eventTime merges WATERMARK into the option event_time, which may be nil.

@@ -40,7 +40,14 @@ type EventTime struct {
 	IsColumn bool // Expr is the exact name of a column
 
 	unit, format string        // at most one is set
+	zone         string        // of a formatted time without an offset; empty: UTC
 	watermarks   plan.TimeSpec // without the event time
+}
+
+// InZone returns the event time of a job with a time zone, as SET TIME ZONE spells it.
+func (t EventTime) InZone(zone string) EventTime {
+	t.zone = zone
+	return t
 }
 
 // Spec returns the options of a source or an operator that assigns the event time.
@@ -51,6 +58,9 @@ func (t EventTime) Spec() plan.TimeSpec {
 		spec.TimeExpr = new(plan.Call("to_timestamp", t.Expr, t.unit))
 	case t.format != "":
 		spec.TimeExpr = new(plan.Call("parse_time", t.Expr, t.format))
+		if t.zone != "" {
+			spec.TimeExpr = new(plan.Call("parse_time", t.Expr, t.format, t.zone))
+		}
 	case t.IsColumn:
 		spec.TimeCol = t.Expr.Column
 	default:
@@ -86,7 +96,9 @@ func DecodeEventTime(v option.Value) (t EventTime) {
 		"max_delay": nonNegative(&t.watermarks.MaxDelay),
 		// A row whose time is further ahead of the clock is a dead letter. Defaults to 24h.
 		"max_future": nonNegative(&t.watermarks.MaxFuture),
-		// After this long without rows, a split no longer holds back the watermark. Defaults to 1m. Use
+		// Whether a late row becomes a dead letter and counts toward max_bad, or is only counted.
+		"late": func(v option.Value) { t.watermarks.DropsLate = v.OneOf("dead_letter", "drop") == "drop" },
+		// How long the watermark waits for a split without rows while others advance. Defaults to 1m. Use
 		// `never` to wait for all splits. With `10s then clock`, the watermark also follows the clock while
 		// all splits are idle, so that the last windows close.
 		"idle": func(v option.Value) { t.decodeIdle(v, v.Text()) },

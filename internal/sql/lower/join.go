@@ -126,6 +126,7 @@ func (l *lowering) lookup(n *algebra.Node, d demand) Stream {
 		fields[c] = plan.Col(plan.SideNames[0] + "." + c)
 	}
 	spec := plan.LookupSpec{How: innerOrLeft(n), Names: plan.SideNames, Columns: planner.TableColumns(scan.Table.Schema)}
+	spec.TimeZone = scan.Table.LookupZone
 	spec.Select = l.atLeastOne(algebra.Substitute(algebra.Refs(n.Columns()), fields))
 	in := l.input(n, 0, d)
 	keys, residual := n.SplitLookupCondition()

@@ -387,7 +387,7 @@ func (s *snapshot) bindExternal(input string, t *declared.Table, key any) (*alge
 		return nil, s.inputFailed(input, err)
 	}
 	if !s.asJob {
-		rows.Rows, rows.EventTime, rows.Options = 1, "", plan.SourceSpec{}
+		rows.Rows, rows.EventTime, rows.Options = 1, "", plan.SourceSpec{TimeZone: rows.Options.TimeZone}
 		// Nothing checks a declared key here. It is safe nevertheless: GROUP BY also groups by the
 		// columns that depend on it, and the optimizer takes it only as a hint.
 		if described.key != nil {

@@ -7,37 +7,14 @@ import (
 	"net/netip"
 	"net/url"
 	"os"
-	"path/filepath"
 	"strings"
 
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/objstore/bucketurl"
 )
 
-// Home returns a name for a bucket that is the same in all processes that use the bucket. It omits the
-// options of a URL, and the machine that has a folder, because containers get new host names.
-func Home(bucket string) string {
-	u, err := url.Parse(bucket)
-	switch {
-	case err != nil || u.Scheme == "":
-		folder, _, _ := strings.Cut(bucket, "?")
-		return resolve(folder)
-	case u.Scheme == "file":
-		return resolve(u.Host + u.Path)
-	}
-	return u.Scheme + "://" + u.Host + strings.TrimRight(u.Path, "/")
-}
-
-// resolve returns the absolute path of a folder without symbolic links. The folder need not exist yet.
-func resolve(folder string) string {
-	path, err := filepath.Abs(folder)
-	if err != nil {
-		return folder
-	}
-	if real, err := filepath.EvalSymlinks(path); err == nil {
-		return real
-	}
-	return filepath.Join(resolve(filepath.Dir(path)), filepath.Base(path))
-}
+// Home returns a name for a bucket that is the same in all processes that use the bucket.
+func Home(bucket string) string { return bucketurl.Canonical(bucket) }
 
 // NewID returns the id of a job that has none in its bucket yet.
 func NewID(job, bucket string) string {

@@ -29,7 +29,7 @@ func (d *Discard) Dead(*batch.Batch, int, error) error { panic("unexpected dead 
 
 func (d *Discard) DeadKey([]byte, base.Time, error) error { panic("unexpected dead timer") }
 
-func (d *Discard) CountLate(int64) {}
+func (d *Discard) Missed(*batch.Batch, int, bool) error { return nil }
 
 // CountStale implements operator.Collector.
 func (d *Discard) CountStale(int64) {}

@@ -209,7 +209,10 @@ func (r *Recorder) DeadKey(key []byte, at base.Time, reason error) error {
 	return nil
 }
 
-func (r *Recorder) CountLate(rows int64) { r.LateCount += rows }
+func (r *Recorder) Missed(*batch.Batch, int, bool) error {
+	r.LateCount++
+	return nil
+}
 
 // CountStale implements operator.Collector.
 func (r *Recorder) CountStale(int64) {}

@@ -2,6 +2,7 @@ package exchange
 
 import (
 	"encoding/binary"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -100,6 +101,7 @@ type recordHeader struct {
 func (e *encoder) prepare(to edge, b *batch.Batch, partial bool) (recordHeader, *batch.Batch) {
 	h, view := recordHeader{to: to}, batch.New(b.Schema, pack.Retain(b.Cols), b.N, nil)
 	view.Times, view.Signs, view.Positions = b.Times, b.Signs, b.Positions
+	view.Places = b.Places
 	if partial {
 		h.kind, view.Keys, view.Hashes = kindPartials, b.Keys, b.Hashes
 	}
@@ -125,6 +127,11 @@ func (e *encoder) rows(to *block, h recordHeader, b *batch.Batch) int64 {
 	e.buffer(arrow.GetBytes(b.Positions))
 	e.buffer(arrow.GetBytes(b.Keys.Offsets))
 	e.buffer(b.Keys.Bytes)
+	var places []byte
+	if b.Places != nil {
+		places, _ = json.Marshal(b.Places) // strings and numbers cannot fail
+	}
+	e.buffer(places)
 	return e.end(to)
 }
 
@@ -266,6 +273,11 @@ func (d *decoder) batch(schema *arrow.Schema) *batch.Batch {
 	}
 	if b.Keys = (rowkey.Column{Offsets: values[int32](d.buffer()), Bytes: d.buffer()}); b.Keys.Offsets != nil {
 		b.Hashes = rowkey.Hash(b.Keys, nil)
+	}
+	if places := d.buffer(); places != nil {
+		if err := json.Unmarshal(places, &b.Places); err != nil || len(b.Places) != n {
+			panic(fmt.Errorf("it has %d places for %d rows: %v", len(b.Places), n, err))
+		}
 	}
 	return b
 }

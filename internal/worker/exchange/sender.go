@@ -123,7 +123,8 @@ func (s *Sender) add(b *batch.Batch) (err error) {
 			return err
 		}
 	}
-	if s.combiner != nil && s.shouldCombine(b.N) && s.combiner.Add(b) {
+	// A row that may be late must stay whole, for its dead letter.
+	if s.combiner != nil && s.shouldCombine(b.N) && b.Places == nil && s.combiner.Add(b) {
 		return nil
 	}
 	isLarge := s.collector.isLarge(b)

@@ -370,7 +370,7 @@ func (n *node) Late(b *batch.Batch) error {
 	return fmt.Errorf("operator %q has a late row", n.Spec.Label())
 }
 
-func (*node) CountLate(int64) {}
+func (*node) Missed(*batch.Batch, int, bool) error { return nil }
 
 // CountStale implements operator.Collector.
 func (*node) CountStale(int64) {}

@@ -152,6 +152,7 @@ func (n *node) read(split connectors.Split, upcoming []connectors.Split) (err er
 		Split:        split,
 		Position:     split.Start,
 		Upcoming:     upcoming,
+		TimeZone:     n.Spec.Source.TimeZone,
 		Columns:      operator.RowType{Columns: described}.Names(),
 		Described:    described,
 		Dictionaries: n.Enabled.Has(operator.EmitDictionaries),

@@ -335,7 +335,7 @@ func (l *sourceLane) reject(s *activeSplit, bad connectors.BadRecord, b *planner
 	}
 	if n := r.blamed(only); n != r.source {
 		letter.Operator = n.Spec.Label()
-		r.count(n, counts{in: 1, dead: 1})
+		r.count(n, counts{in: 1, dead: 1, undecoded: 1})
 	} else {
 		s.in.counts.dead++
 		s.dead++

@@ -66,7 +66,7 @@ func (b *builder) splits(ctx context.Context, st *planner.Stage, l *sourceLane, 
 		in.live, in.high = committed.GetLive(), checkpoint.WatermarkOf(committed)
 		in.sequential, in.twins = committed.GetSequential(), committed.GetTwins()
 		in.twinsDiffer = committed.GetTwinsDiffer()
-		in.truncated, in.skipsEmpty = committed.GetTruncated(), committed.GetSkipsEmpty()
+		in.truncated = committed.GetTruncated()
 		in.schemas = newSchemaUses(committed.GetSchemas())
 		in.parallel, in.truncations = !in.sequential && len(committed.GetSplits()) > 1, committed.GetTruncations()
 		if err := in.setColumns(committed.GetSchema()); err != nil {

@@ -17,6 +17,9 @@ type causes map[causeKey]causeCount
 // causeKey groups dead letters that the same change would repair.
 type causeKey struct{ operator, column string }
 
+// lateCause takes the place of the column in the cause of a late row.
+const lateCause = "(late)"
+
 type causeCount struct {
 	n                       int64
 	example, reason, remedy string // from the first dead letter
@@ -28,6 +31,9 @@ func (c causes) add(l *deadletter.Letter, column, remedy string) {
 	if !known {
 		x = causeCount{example: l.Origin() + ": " + secret.RedactReason(l.Reason),
 			reason: checkpoint.Excerpt(l.Reason), remedy: remedy}
+	}
+	if column == lateCause { // Readers get a warning of its own for late rows.
+		x.reason = ""
 	}
 	x.n++
 	c[k] = x

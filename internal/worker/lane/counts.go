@@ -13,12 +13,15 @@ import (
 // counts counts the rows of an operator since the last barrier.
 type counts struct {
 	in, out, late, dead int64
-	gone                int64  // as in pb.OperatorCounts.rows_gone
-	stale               int64  // as in pb.OperatorCounts.stale
-	replayed            int64  // dead letters that a replay has accepted
-	lost                int64  // sources only: rows that no longer existed
-	gaps                int64  // as in pb.OperatorCounts.gaps
-	label               string // the operator's name in its dead letters, if it is not a source
+	lateLetters         int64          // as in pb.OperatorCounts.late_letters
+	undecoded           int64          // as in pb.OperatorCounts.undecoded
+	inputs              [2]inputCounts // only if rows may be late
+	gone                int64          // as in pb.OperatorCounts.rows_gone
+	stale               int64          // as in pb.OperatorCounts.stale
+	replayed            int64          // dead letters that a replay has accepted
+	lost                int64          // sources only: rows that no longer existed
+	gaps                int64          // as in pb.OperatorCounts.gaps
+	label               string         // the operator's name in its dead letters, if it is not a source
 	unknown, removed    []*pb.UnknownField
 	labels              []*pb.EnumLabel
 	presences           []*pb.ColumnPresence
@@ -27,6 +30,9 @@ type counts struct {
 	inherited           *pb.Omission       // as in pb.OperatorCounts.next_inherited
 	latest              *base.Time         // see operator.Finalizer; nil: no rows
 }
+
+// inputCounts is as pb.InputCounts.
+type inputCounts struct{ rows, late int64 }
 
 // isZero reports whether c would leave the manifest's counts unchanged.
 func (c counts) isZero() bool {
@@ -47,8 +53,13 @@ func (c counts) plus(d counts) counts {
 		gone:  c.gone + d.gone,
 		stale: c.stale + d.stale,
 
-		replayed: c.replayed + d.replayed,
-		failures: checkpoint.SumFailures(c.failures, d.failures),
+		lateLetters: c.lateLetters + d.lateLetters,
+		undecoded:   c.undecoded + d.undecoded,
+		replayed:    c.replayed + d.replayed,
+		failures:    checkpoint.SumFailures(c.failures, d.failures),
+	}
+	for i := range sum.inputs {
+		sum.inputs[i] = inputCounts{c.inputs[i].rows + d.inputs[i].rows, c.inputs[i].late + d.inputs[i].late}
 	}
 	sum.inherited = cmp.Or(d.inherited, c.inherited)
 	sum.labels = slices.Concat(c.labels, d.labels)
@@ -79,6 +90,17 @@ func (n *node) take() counts {
 		}
 	}
 	return c
+}
+
+// reportedInputs returns pb.OperatorCounts.Inputs, or nil if they would only repeat the number of all rows.
+func (c counts) reportedInputs() (inputs []*pb.InputCounts) {
+	if c.inputs[1].rows == 0 && c.inputs[0].late == 0 && c.inputs[0].rows <= c.in {
+		return nil
+	}
+	for _, in := range c.inputs {
+		inputs = append(inputs, &pb.InputCounts{Rows: in.rows, Late: in.late})
+	}
+	return inputs
 }
 
 // reportCounts adds each operator's counts and its most frequent dead letter cause to a report.
@@ -112,6 +134,9 @@ func reportCounts(r *pb.Report, ops map[string]counts, why causes) {
 			Schemas:   n.schemas,
 
 			NextInherited: n.inherited,
+			LateLetters:   n.lateLetters,
+			Undecoded:     n.undecoded,
+			Inputs:        n.reportedInputs(),
 		})
 		r.Late += n.late
 		r.Dead += n.dead

@@ -149,8 +149,8 @@ func (l *sourceLane) adopt() bool {
 		if n.HasWatermark && s.rows == 0 {
 			s.watermark = max(s.watermark, base.Time(n.WatermarkUs))
 		}
-		if n.DeferredUs != nil && s.rows == 0 {
-			s.deferred = max(s.deferred, base.Time(*n.DeferredUs))
+		if s.rows == 0 {
+			s.inheritDeferred(n)
 		}
 		return false
 	})

@@ -35,11 +35,15 @@ type node struct {
 	key       []arrow.Field       // partitioning key
 	changelog bool                // rows of an input may be retracted
 	to        []target
-	late      []target // for late rows; empty: they are counted and dropped
+	late      []target // for late rows; empty: they become dead letters, or are dropped
 	counts    counts
 	watermark base.Time    // the operator's watermark
 	delay     base.Time    // see operator.RowType.Delay
 	time      atomic.Int64 // see call
+
+	mayMiss   bool        // see plan.Node.MayMissRows
+	dropsLate func() bool // see plan.Plan.DropsLate
+	input     int         // of the current batch, as an index into counts.inputs
 
 	awaitsInput bool // the timers of an operator.InputTicker are held back
 
@@ -73,6 +77,7 @@ func (n *node) from(in int, b *batch.Batch) error {
 func (n *node) process(in int, b *batch.Batch) error {
 	n.counts.in += int64(b.Len())
 	n.counts.gone += 2 * retractions(b)
+	n.countInput(in, b)
 	if n.labels != nil {
 		n.counts.labels = n.labels.appendNew(n.counts.labels, b)
 	}
@@ -214,18 +219,6 @@ func (n *node) emitted(err error) error {
 	return n.throttle()
 }
 
-// Late passes rows to the late output, or counts and drops them.
-func (n *node) Late(b *batch.Batch) error {
-	if len(n.late) == 0 {
-		n.counts.late += int64(b.Len())
-		b.Release()
-		return nil
-	}
-	return n.emitted(send(n.late, b))
-}
-
-func (n *node) CountLate(rows int64) { n.counts.late += rows }
-
 // CountStale implements operator.Collector.
 func (n *node) CountStale(rows int64) { n.counts.stale += rows }
 
@@ -295,7 +288,14 @@ func (t mergeInput) advance(w base.Time) error {
 }
 
 // shuffleNode is the target that ends a stage. It hands rows to the exchange.
-type shuffleNode struct{ *exchange.Sender }
+type shuffleNode struct {
+	*exchange.Sender
+	locator *locator // nil if no row can be late downstream
+}
 
-func (s shuffleNode) batch(b *batch.Batch) error { return s.Send(b) }
-func (s shuffleNode) advance(w base.Time) error  { return s.Watermark(w) }
+func (s shuffleNode) batch(b *batch.Batch) error { return s.Send(s.locator.locate(b)) }
+
+func (s shuffleNode) advance(w base.Time) error {
+	s.locator.advance(w)
+	return s.Watermark(w)
+}

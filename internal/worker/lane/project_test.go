@@ -89,9 +89,9 @@ func TestProjectedManifest(t *testing.T) {
 // lookups returns everything that the worker of a group looks up in a manifest.
 func lookups(manifest *pb.Manifest, g uint32) (text string) {
 	say := func(x ...any) { text += fmt.Sprintln(x...) }
-	watermark, idle := checkpoint.SourceWatermark(manifest.Sources...)
+	watermark, front := checkpoint.SourceWatermark(manifest.Sources...), checkpoint.Front(manifest, manifest.Sources[0])
 	say("groups", checkpoint.GroupsIn(manifest, 0), checkpoint.GroupsIn(manifest, 1), checkpoint.Distributed(manifest))
-	say("reading", fmt.Sprintf("%.6f", checkpoint.InputRead(manifest)), watermark, idle, checkpoint.RowsRead(manifest))
+	say("reading", fmt.Sprintf("%.6f", checkpoint.InputRead(manifest)), watermark, front, checkpoint.RowsRead(manifest))
 	say(checkpoint.Feed{Sources: []string{"src"}}.Watermark(manifest))
 	say(checkpoint.Feed{Stage: 1}.Watermark(manifest))
 	say(checkpoint.GroupOf(manifest, g))

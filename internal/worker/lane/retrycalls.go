@@ -250,6 +250,9 @@ func (s *callSite) batchOf(letters []*deadletter.Letter) (*batch.Batch, error) {
 	defer rows.Release()
 	b := batch.FromRecord(rows)
 	b.Times = times
+	for _, l := range letters {
+		b.Places = append(b.Places, placeOfReplay(l))
+	}
 	if s.Stage > 0 {
 		b.Keys = keysOf(letters...)
 		b.Hashes = rowkey.Hash(b.Keys, nil)

@@ -92,8 +92,10 @@ type splitState struct {
 	dead      int64
 	watermark base.Time
 	deferred  base.Time      // the watermark of all rows so far; it applies once unordered rows end
-	inBacklog bool           // it has yet to catch up for the first time; see connectors.Backlog
+	inBacklog bool           // it has yet to catch up since the lane started; see connectors.Backlog
 	ahead     timers.Pending // as of the last snapshot
+	stray     *int64         // likewise
+	trailing  *pb.Trail      // likewise
 	done      float64
 	ended     bool
 	idling    bool  // idle as of the last snapshot
@@ -323,6 +325,8 @@ func (e *encoded) addTo(r *pb.Report, p *pack.Writer) {
 			Copying:      s.copying,
 			DeferredUs:   s.storedDeferred(),
 			Ahead:        checkpoint.StoredPending(s.ahead),
+			Trail:        s.trailing,
+			StrayUs:      s.stray,
 		})
 		if changes := e.readers[i]; changes != nil {
 			changes.addTo(r, p)

@@ -170,10 +170,9 @@ func (l *sourceLane) consume(s *activeSplit, chunk connectors.Chunk) error {
 		}
 		if s.drained = s.noteEmpty(now); s.drained {
 			s.shareWatermarks()
-			rose := s.silence.Empty() && s.admitDueTimes(now)
-			if s.followClock(now) || rose {
-				l.dirty.Store(true)
-			}
+		}
+		if s.silence.Empty() {
+			l.advanceSilent(s, now)
 		}
 		if chunk.Rows != nil {
 			chunk.Rows.Release()
@@ -208,6 +207,7 @@ func (l *sourceLane) consume(s *activeSplit, chunk connectors.Chunk) error {
 		return err
 	}
 	s.advanceAfter(chunk)
+	l.warnIfAhead(s, now)
 	if p, ok := s.in.impl.(Punctuated); ok && len(s.in.assigners) > 0 {
 		s.watermark = max(s.watermark, p.WatermarkAt(chunk.After))
 	}
@@ -283,12 +283,12 @@ func (l *sourceLane) unknown(in *sourceInput, fields map[string]int64) {
 	}
 }
 
-// removed counts the records that lack a column because of their schema, and warns once per column.
+// removed counts the records whose schema or producer has removed a column, and warns once per column.
 func (l *sourceLane) removed(in *sourceInput, columns map[string]int64) {
 	for _, name := range slices.Sorted(maps.Keys(columns)) {
 		before := len(in.removed)
 		if in.removed = checkpoint.CountUnknown(in.removed, name, columns[name]); len(in.removed) > before {
-			l.request.Log.Warn("a newer schema has removed a column, which is null or has its default",
+			l.request.Log.Warn("records lack a column, which is null or has its default",
 				"source", in.label, "column", name)
 		}
 		in.counts.removed = checkpoint.CountUnknown(in.counts.removed, name, columns[name])

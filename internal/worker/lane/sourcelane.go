@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base"
@@ -291,9 +292,6 @@ func (l *sourceLane) advance() error {
 		l.watermark = min(l.watermark, in.sent)
 	}
 	l.meter.watermark.Store(int64(l.watermark))
-	if slices.ContainsFunc(l.splits, l.needsCommit) {
-		l.dirty.Store(true) // other groups learn it at the next barrier
-	}
 	l.publishFront()
 	return nil
 }
@@ -351,7 +349,8 @@ func (l *sourceLane) snapshot(n exchange.Snapshot) error {
 	}
 	for _, s := range l.splits {
 		s.idling, s.copying = s.idle(), s.in.isMirrored() && s.in.copying(s.position)
-		s.ahead = s.storedAhead()
+		l.noteFront(s, l.clock.Now()) // A short run may not poll the split again.
+		s.ahead, s.stray, s.trailing = s.storedAhead(), s.storedStray(), checkpoint.StoredTrail(s.trail)
 		p.splits = append(p.splits, s.splitState)
 		l.freezeReaderState(p, s, n)
 		l.noteUnfinished(p, s)

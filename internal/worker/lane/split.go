@@ -70,9 +70,10 @@ type sourceInput struct {
 	removed      []*pb.UnknownField     // since the lane started
 	truncations  connectors.Truncations // committed, or completed by this lane
 
-	truncated  bool // as in pb.Source
-	skipsEmpty bool // likewise
-	hasTimes   bool // with skipsEmpty: some split of the group has a watermark
+	truncated bool // as in pb.Source
+	front     committedFront
+	// hasWarnedOfClock is set once the lane has said that the source's rows are ahead of the clock.
+	hasWarnedOfClock bool
 
 	mirror  *plan.MirrorSpec               // may be nil
 	capture *connectors.Capture            // nil unless the source is a captured table that no mirror copies
@@ -96,7 +97,7 @@ func (in *sourceInput) request(req connectors.OpenRequest, split connectors.Spli
 	req.Schema, req.Split = in.requested(), split
 	req.Columns, req.Described, req.SharedClient = in.columns, in.described, in.sharedClient
 	req.SkipLost = in.spec.SkipLost && !in.normalized()
-	req.EventTime = len(in.assigners) > 0
+	req.EventTime, req.TimeZone = len(in.assigners) > 0, in.spec.TimeZone
 	return req
 }
 
@@ -164,19 +165,21 @@ type activeSplit struct {
 	until    int64               // and so are rows from this one on
 	lastRead uint64              // value of sourceLane.reads at the last read
 	silence  timers.IdleDetector // how long the reader has had no rows
-	openedAt base.Time           // of its reader
-	retry    time.Time           // time of the next poll
-	parked   bool                // closed by the scheduler; reopens at its position
-	notifies bool                // the reader is a connectors.Notifier
+	trail    timers.Trail
+	openedAt base.Time // of its reader
+	retry    time.Time // time of the next poll
+	parked   bool      // closed by the scheduler; reopens at its position
+	notifies bool      // the reader is a connectors.Notifier
 	notified atomic.Bool
 	listener atomic.Pointer[connectors.CommitListener]
 	lagger   atomic.Pointer[connectors.Lagger]
 	monitor  silence.Monitor
 	status   atomic.Pointer[splitStatus] // nil: not read since the group started
 
-	unordered bool // the last chunk had connectors.Chunk.Unordered, and it counts
-	overflows bool // it has rows for a congested sink
-	paused    bool // it is not read, because of a congested sink or the gate; see sourceLane.pauseSplits
+	unordered  bool // the last chunk had connectors.Chunk.Unordered, and it counts
+	hasTrailed bool // its trail has changed since the lane started
+	overflows  bool // it has rows for a congested sink
+	paused     bool // it is not read, because of a congested sink or the gate; see sourceLane.pauseSplits
 
 	twins   []*activeSplit // the same split of all twin sources, including this one
 	drained bool           // the last poll has found that no rows are left
@@ -187,14 +190,8 @@ type activeSplit struct {
 }
 
 // idle reports whether polls have been empty for the source's idle timeout.
-func (s *activeSplit) idle() bool { return s.idleIf(s.in.hasTimes) }
-
-// idleIf is idle for a given value of sourceInput.hasTimes.
-func (s *activeSplit) idleIf(hasTimes bool) bool {
-	if s.in.skipsEmpty && hasTimes && s.rows == 0 {
-		return s.silence.Empty()
-	}
-	return s.silence.Idle(s.in.idle)
+func (s *activeSplit) idle() bool {
+	return s.silence.Idle(s.in.idle) || (s.in.idle > 0 && s.trail.Waited >= s.in.idle)
 }
 
 // isBehind reports whether the split has yet to catch up with its input since the lane started.
@@ -214,20 +211,6 @@ func (s *activeSplit) holdsAllResults() bool { return s.inTransaction() && !s.is
 // isBefore reports whether the split has yet to reach the end of a round.
 func (s *activeSplit) isBefore(round uint64) bool {
 	return (!s.ended && s.reached < round) || (s.interrupted && !s.settled)
-}
-
-// followClock advances the watermark of an idle split after an empty poll, and reports whether it has.
-// That has no effect until all other splits of the source are idle too; see timers.Source.Watermark.
-//
-// Only a reader that has just found no input may do this. A timer in the coordinator would make the
-// backlog of an outage late.
-func (s *activeSplit) followClock(now time.Time) bool {
-	at := s.in.watermarks.ByClock(now)
-	if at.IsZero() || !s.idle() || base.TimeOf(at) <= s.watermark {
-		return false
-	}
-	s.watermark = base.TimeOf(at)
-	return true
 }
 
 // readable reports whether the lane may read the split now.
@@ -287,6 +270,9 @@ func (s *activeSplit) noteEmpty(now time.Time) (nothing bool) {
 		s.silence.RecordEmpty(now, idle)
 	} else {
 		s.silence.RecordUnknown(now)
+	}
+	if lag.Uncommitted || lag.Outage != nil { // rows may be waiting that the reader cannot see
+		s.trail = timers.Trail{}
 	}
 	wait := pollInterval
 	if s.notifies {
@@ -449,9 +435,6 @@ const (
 type sourcePeers struct {
 	mu    sync.Mutex
 	lanes []timers.Source // Version is 0 until the lane has started
-	// timed has the summaries that the lanes publish once they notice that the source has event times. The last
-	// barrier of a short run may come before they all have.
-	timed []timers.Source
 	moved []chan struct{} // by lane: sourceLane.peerMoved; nil until it has started
 }
 

@@ -10,34 +10,59 @@ import (
 	"github.com/sabot-stream/sabot/timers"
 )
 
-// An event time reaches the watermark of its split in up to three steps. While it is ahead of the clock,
-// it waits in assignedTimes.ahead. While unordered rows may follow, it waits in splitState.deferred.
-// Checkpoints store both, so a restart does not change which windows close.
+// An event time reaches the watermark of its split in up to four steps. While it is ahead of the clock,
+// it waits in assignedTimes.ahead. While it may be a stray time, it waits in assignedTimes.peak. While
+// unordered rows may follow, it waits in splitState.deferred. Checkpoints store all three, so a restart
+// does not change which windows close.
 //
-// The backlog of a log counts as unordered. A split is in its backlog from its first row until it
-// has caught up. Meanwhile its checkpoints always have pb.Split.DeferredUs, by which a restart
-// recognizes it.
+// The backlog of a log counts as unordered. A split is in its backlog from each start of its lane until it
+// has caught up.
 
-// assignedTimes describes the event times that one assigner has given to the rows of a split.
+// assignedTimes describes the watermarks of the event times that one assigner has given to the rows of a split.
 type assignedTimes struct {
-	watermark base.Time // since the lane started
-	ahead     timers.Pending
+	peak  timers.Peak
+	ahead timers.Pending
 }
 
 // resumeTimes restores the event times that have yet to reach the watermark.
 func (s *activeSplit) resumeTimes(committed *pb.Split) {
-	s.deferred = base.NoTime
-	if committed.DeferredUs != nil {
-		s.deferred = base.Time(*committed.DeferredUs)
-	}
-	s.inBacklog = s.in.backlog != connectors.NoBacklog && (committed.Rows == 0 || committed.DeferredUs != nil)
+	s.inBacklog = s.in.backlog != connectors.NoBacklog && (!committed.Ended || committed.DeferredUs != nil)
 	s.assigned = make([]assignedTimes, len(s.in.assigners))
 	for i := range s.assigned {
-		s.assigned[i].watermark = base.NoTime
+		s.assigned[i].peak = timers.NoPeak()
+		if committed.StrayUs != nil {
+			s.assigned[i].peak.Top, s.assigned[i].peak.IsDoubted = base.Time(*committed.StrayUs), true
+		}
 	}
 	if len(s.assigned) == 1 {
 		s.assigned[0].ahead = checkpoint.PendingOf(committed.Ahead)
 	}
+	s.deferred = base.NoTime
+	s.inheritDeferred(committed)
+	s.trail = checkpoint.TrailOf(committed.Trail)
+}
+
+// inheritDeferred adopts the deferred watermark of a committed split.
+func (s *activeSplit) inheritDeferred(committed *pb.Split) {
+	if committed.DeferredUs == nil {
+		return
+	}
+	s.deferred = max(s.deferred, base.Time(*committed.DeferredUs))
+	for i := range s.assigned {
+		s.assigned[i].peak.Confirm(s.deferred)
+	}
+}
+
+// storedStray returns the value of pb.Split.StrayUs.
+func (s *activeSplit) storedStray() *int64 {
+	lowest := base.EndOfTime
+	for _, times := range s.assigned {
+		lowest = min(lowest, times.peak.Top)
+	}
+	if len(s.assigned) == 0 || lowest <= max(s.watermark, s.deferred) {
+		return nil
+	}
+	return new(int64(lowest))
 }
 
 // storedAhead returns the value of pb.Split.Ahead. With several assigners, the watermark needs a new row
@@ -51,8 +76,8 @@ func (s *activeSplit) storedAhead() timers.Pending {
 
 // storedDeferred returns the value of pb.Split.DeferredUs.
 func (s *splitState) storedDeferred() *int64 {
-	hasBegunBacklog := s.inBacklog && (s.rows > 0 || s.deferred != base.NoTime)
-	if s.deferred <= s.watermark && !hasBegunBacklog {
+	isContinued := s.ended && s.inBacklog && s.deferred != base.NoTime // by the successors of a shard
+	if s.deferred <= s.watermark && !isContinued {
 		return nil
 	}
 	return new(int64(s.deferred))
@@ -61,28 +86,42 @@ func (s *splitState) storedDeferred() *int64 {
 // collectTimes takes the event times of a batch of the split that has passed through the stage.
 func (s *activeSplit) collectTimes(now time.Time) {
 	for i, a := range s.in.assigners {
-		watermark, ahead := a.TakeWatermark()
-		if watermark == base.NoTime && !ahead.Any {
+		peak, ahead := a.TakeWatermarks()
+		if peak.Rows == 0 && !ahead.Any {
 			continue
 		}
 		times := &s.assigned[i]
+		times.peak.Append(peak)
 		times.ahead = times.ahead.With(ahead)
-		if watermark == base.NoTime { // all rows are ahead of the clock, so there is no backlog
-			watermark = times.ahead.Take(a.WatermarkAt(base.TimeOf(now)))
+		if peak.Rows == 0 { // all rows are ahead of the clock, so there is no backlog
+			times.admitDue(a.WatermarkAt(base.TimeOf(now)))
 		}
-		s.assign(i, watermark)
+		s.trail = timers.Trail{}
 		s.noteRecords(now, true)
+		s.updateDeferred(now)
 	}
 }
 
-// assign raises the watermark of an assigner.
-func (s *activeSplit) assign(assigner int, watermark base.Time) {
-	s.assigned[assigner].watermark = max(s.assigned[assigner].watermark, watermark)
-	lowest := base.EndOfTime
-	for _, times := range s.assigned {
-		lowest = min(lowest, times.watermark)
+// admitDue counts the rows whose time has come, given the watermark of a row with the time of the clock.
+func (t *assignedTimes) admitDue(present base.Time) {
+	isLone := t.ahead.First == t.ahead.Last
+	switch due := t.ahead.Take(present); {
+	case due == base.NoTime:
+	case isLone:
+		t.peak.Add(due)
+	default:
+		t.peak.Confirm(due)
 	}
-	s.deferred = max(s.deferred, lowest)
+}
+
+// updateDeferred computes the watermark of all rows so far. Until that applies, later rows may still show
+// that one of them is a stray.
+func (s *activeSplit) updateDeferred(now time.Time) {
+	s.deferred = base.EndOfTime
+	for i, a := range s.in.assigners {
+		s.assigned[i].peak.Confirm(s.watermark)
+		s.deferred = min(s.deferred, a.Trusted(&s.assigned[i].peak, now))
+	}
 }
 
 // advanceAfter advances the watermark past the rows of a chunk, as far as no later row becomes late.
@@ -91,8 +130,17 @@ func (s *activeSplit) advanceAfter(chunk connectors.Chunk) {
 	switch {
 	case !s.defersWatermark():
 		s.watermark = max(s.watermark, s.deferred)
+		s.dropRefutedStray()
 	case !chunk.NotBefore.IsZero():
 		s.watermark = max(s.watermark, min(s.deferred, base.TimeOf(chunk.NotBefore)))
+	}
+}
+
+// dropRefutedStray forgets a stray time if the rows after it have stayed behind.
+func (s *activeSplit) dropRefutedStray() {
+	if len(s.assigned) == 1 { // otherwise the watermark may wait for another assigner, and say nothing about this one
+		s.assigned[0].peak.Confirm(s.watermark)
+		s.assigned[0].peak.DropRefuted()
 	}
 }
 
@@ -141,8 +189,9 @@ func (s *activeSplit) admitDueTimes(now time.Time) bool {
 		return false
 	}
 	for i, a := range s.in.assigners {
-		s.assign(i, s.assigned[i].ahead.Take(a.WatermarkAt(base.TimeOf(now))))
+		s.assigned[i].admitDue(a.WatermarkAt(base.TimeOf(now)))
 	}
+	s.updateDeferred(now)
 	before := s.watermark
 	s.watermark = max(s.watermark, s.deferred)
 	return s.watermark > before

@@ -3,7 +3,6 @@ package lane
 import (
 	"slices"
 
-	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/internal/operators/stateless"
@@ -20,7 +19,7 @@ type Punctuated interface {
 
 func newSourcePeers(lanes int) *sourcePeers {
 	unstarted := slices.Repeat([]timers.Source{timers.NewSource(true, base.NoTime)}, lanes)
-	return &sourcePeers{moved: make([]chan struct{}, lanes), lanes: unstarted, timed: slices.Clone(unstarted)}
+	return &sourcePeers{moved: make([]chan struct{}, lanes), lanes: unstarted}
 }
 
 // highest returns the highest watermark that any lane has reached.
@@ -37,29 +36,18 @@ func (p *sourcePeers) highest() base.Time {
 // watermarkOf publishes the lane's summary of a source and returns the source's watermark. The
 // rules are in timers.Source, which checkpoint.SourceWatermark uses too.
 func (l *sourceLane) watermarkOf(in *sourceInput) base.Time {
-	if in.skipsEmpty && !in.hasTimes {
-		in.hasTimes = max(in.peers.highest(), l.summarize(in, false).Highest()) != base.NoTime
-	}
-	own := l.summarize(in, in.hasTimes)
-	timed := own
-	if in.skipsEmpty && !in.hasTimes {
-		timed = l.summarize(in, true)
-	}
+	own := l.summarize(in)
 	in.peers.mu.Lock()
 	defer in.peers.mu.Unlock()
-	in.peers.timed[l.index] = timed
 	if in.peers.lanes[l.index] != own {
 		in.peers.lanes[l.index], in.peers.moved[l.index] = own, l.peerMoved
 		base.Signal(in.peers.moved...)
 	}
-	if in.hasTimes {
-		return own.Watermark(in.peers.timed...)
-	}
 	return own.Watermark(in.peers.lanes...)
 }
 
-// summarize returns the lane's summary of a source, given sourceInput.hasTimes.
-func (l *sourceLane) summarize(in *sourceInput, hasTimes bool) timers.Source {
+// summarize returns the lane's summary of a source.
+func (l *sourceLane) summarize(in *sourceInput) timers.Source {
 	own := timers.NewSource(in.live, in.high)
 	own.Version = l.found + 1
 	if in.truncated {
@@ -69,7 +57,6 @@ func (l *sourceLane) summarize(in *sourceInput, hasTimes bool) timers.Source {
 		if s.in == in {
 			own.Add(timers.Split{
 				Watermark: s.watermark,
-				Idle:      s.idleIf(hasTimes),
 				Ended:     s.ended,
 				Bounded:   s.split.Bounded && !s.interrupted,
 				Settled:   s.settled,
@@ -77,20 +64,6 @@ func (l *sourceLane) summarize(in *sourceInput, hasTimes bool) timers.Source {
 		}
 	}
 	return own
-}
-
-// needsCommit reports whether a checkpoint must record that a split has become idle, or active.
-func (l *sourceLane) needsCommit(s *activeSplit) bool {
-	if s.idle() == s.idling {
-		return false
-	}
-	src := checkpoint.SourceOf(l.manifest.Load(), s.in.name)
-	if !s.in.watermarks.HasDefaultIdle || src.GetComponent() != "" {
-		return true
-	}
-	// The default timeout must not cost a checkpoint in every pause and every short run. It matters only
-	// if another split may be ahead of the committed watermark.
-	return len(src.GetSplits()) > 1 && (!l.gate.isLocal || s.in.peers.highest() > s.in.high)
 }
 
 // summaryAtBarrier returns the summary that the lane has just published for a source.

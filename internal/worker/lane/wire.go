@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/sabot-stream/sabot/checkpoint"
@@ -141,6 +142,8 @@ func (b *builder) target(ctx context.Context, n *planner.Node, l *lane, to map[i
 	node := &node{scope: &l.scope, name: spec.Name, key: n.Key, watermark: watermark, throttle: l.throttle}
 	node.label, node.changelog = spec.Label(), n.ReadsChangelog()
 	node.to, node.late = b.splitLate(to[spec.ID])
+	node.mayMiss = spec.MayMissRows()
+	node.dropsLate = sync.OnceValue(func() bool { return b.opt.Graph.Plan.DropsLate(spec) })
 	if n.CallsFunction() {
 		node.site = func() *callSite { return l.sites.of(n) }
 	}
@@ -282,7 +285,7 @@ func (b *builder) shuffle(n *planner.Node, l *lane) (target, error) {
 		if sender.Hold() == exchange.UntilFlush {
 			l.urgent = append(l.urgent, sender)
 		}
-		return shuffleNode{sender}, nil
+		return shuffleNode{sender, b.newLocator(n, st, i, l.dead)}, nil
 	}
 	return nil, nil
 }
