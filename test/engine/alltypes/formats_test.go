@@ -150,6 +150,9 @@ func testFileFormats(t *testing.T, d *types.Descriptor) {
 				want[i] = throughJSON(d, want[i])
 			}
 		}
+		if format == file.CSV { // A line of separators is no row.
+			want = slices.DeleteFunc(want, func(row string) bool { return row == "<null>|<null>|" })
+		}
 		wantRows(t, string(format), s.rows(), want)
 	}
 }

@@ -21,6 +21,7 @@ import (
 	"github.com/sabot-stream/sabot/internal/testutil/tier"
 	"github.com/sabot-stream/sabot/objstore/mem"
 	"github.com/sabot-stream/sabot/run"
+	"github.com/sabot-stream/sabot/timers"
 )
 
 // A busy invocation sends ten requests to the job's bucket, and an idle one reads the lease, the manifest and the
@@ -150,8 +151,8 @@ func TestInvocationsOverlap(t *testing.T) {
 	}
 }
 
-// An invocation is over before an idle timeout can pass, so the time between invocations counts. Otherwise windows would wait for a
-// silent split for ever.
+// The time between invocations does not count toward the idle timeout. But each invocation counts as a step, or windows
+// would wait for a silent split for ever.
 func TestSilenceBetweenInvocations(t *testing.T) {
 	for name, c := range map[string]struct {
 		apart bool // the silent split is one of another source
@@ -168,7 +169,7 @@ func TestSilenceBetweenInvocations(t *testing.T) {
 				time.Sleep(time.Until(time.Unix(1_700_001_000, 0))) // the rows are not from the future
 				busy, quiet, p := newLibrary(), newLibrary(), &pages{out: map[string][]runtest.Measure{}}
 				bucket := mem.New()
-				invocation := func(want string) {
+				invocation := func() string {
 					t.Helper()
 					job := sabot.NewJob("meters")
 					at := sabot.EventTime("at", sabot.IdleAfter(time.Hour))
@@ -184,21 +185,26 @@ func TestSilenceBetweenInvocations(t *testing.T) {
 					if res, err := run.Invoke(t.Context(), job, run.Options{Store: bucket}); err != nil || res.End != run.InvocationIdle {
 						t.Fatalf("the invocation ended with %+v, %v", res, err)
 					}
-					if got := p.text(); got != want {
-						t.Errorf("published %q, want %q", got, want)
-					}
+					return p.text()
 				}
 				busy.add("b0", 1, true)
 				if !c.apart {
 					quiet = busy
 				}
 				quiet.add("q", 1, c.open)
-				invocation("")
+				invocation()
 				busy.add("b1", 1, true)
-				invocation("") // too early to say that it is silent
-				time.Sleep(time.Hour)
-				busy.add("b2", 1, true)
-				invocation("b0:1 b1:1 q:1")
+				for i := range timers.IdlePolls {
+					if got := invocation(); got != "" {
+						t.Fatalf("invocation %d has published %q, although the silent split may only be behind", i, got)
+					}
+					time.Sleep(24 * time.Hour)
+				}
+				invocation()
+				time.Sleep(24 * time.Hour)
+				if got, want := invocation(), "b0:1 q:1"; got != want {
+					t.Errorf("published %q, want %q", got, want)
+				}
 			})
 		})
 	}
@@ -217,44 +223,5 @@ func TestInvocationBeforeFirstFile(t *testing.T) {
 	}
 	if got := p.text(); got != "" {
 		t.Errorf("published %q before all sources had rows", got)
-	}
-}
-
-// Silence begins when a split is found, or when the job gets a timeout, however long ago the run began. Rows that come
-// in time would otherwise be late.
-func TestSilenceBegins(t *testing.T) {
-	for name, c := range map[string]struct {
-		empty int // the invocation before which an empty split appears; -1: none
-		timed int // the first invocation with an idle timeout of an hour
-		want  []string
-	}{
-		"with the split":   {1, 0, []string{"", "", "", "b0:1 b1:1"}},
-		"with the timeout": {-1, 3, []string{"", "", "", "", "b0:1 b1:1 b2:1"}},
-	} {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				books, p, bucket := newLibrary(), &pages{out: map[string][]runtest.Measure{}}, mem.New()
-				time.Sleep(time.Until(time.Unix(1_700_001_000, 0))) // the rows are not from the future
-				for i, want := range c.want {
-					books.add(fmt.Sprint("b", i), 1, true)
-					if i == c.empty {
-						books.add("empty", 0, true)
-					}
-					opts := []sabot.TimeOption{sabot.IdleAfter(0)}
-					if i >= c.timed {
-						opts = append(opts, sabot.IdleAfter(time.Hour))
-					}
-					job := sabot.NewJob("meters")
-					countPages(job.Source("books", books, sabot.EventTime("at", opts...)), p)
-					if res, err := run.Invoke(t.Context(), job, run.Options{Store: bucket}); err != nil || res.End != run.InvocationIdle {
-						t.Fatalf("the invocation ended with %+v, %v", res, err)
-					}
-					if got := p.text(); got != want {
-						t.Errorf("invocation %d published %q, want %q", i, got, want)
-					}
-					time.Sleep(40 * time.Minute)
-				}
-			})
-		})
 	}
 }

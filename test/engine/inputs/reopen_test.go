@@ -155,7 +155,7 @@ func TestFinishedJobContinues(t *testing.T) {
 				}
 				input = append(input, rows)
 				d.add(rows)
-				opt.UntilIdle = r.IntN(3) == 0
+				opt.UntilIdle, opt.MaxBad = r.IntN(3) == 0, 1 // The days overlap, so many rows are late.
 				res, err := run.Run(t.Context(), dailyJob(input, d.window, neverLate, outputs), opt)
 				if err != nil {
 					t.Fatal(err)

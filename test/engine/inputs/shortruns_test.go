@@ -15,12 +15,12 @@ func TestShortRunsReportDroppedRows(t *testing.T) {
 	j.Add("a", "10:00,x,1", "12:01,x,oops")
 	j.UntilIdle()
 	j.Has(1)
-	j.Says("dead letters have 1 bad record,")
+	j.Says("dead letters have 2 bad records,")
 	j.Add("a", "10:00,x,1", "10:01,x,1")
 	j.UntilIdle()
 	j.Says(`3 rows came too late for "r" (2 in this run)`)
 	j.Exits(0, "--drain")
-	j.Says("1 bad record (0 in this run)")
+	j.Says("4 bad records (0 in this run)")
 }
 
 const (

@@ -167,16 +167,16 @@ func TestSilentSplitHoldsTheWatermark(t *testing.T) {
 func TestIdleSplitLetsTheWatermarkGo(t *testing.T) {
 	virtual(t, func(t *testing.T, d *diary) {
 		runVirtual(t, windows(d, sensors(d.began), sabot.IdleAfter(15*time.Second)))
-		d.want(t, "15s a 00:00: 1", "15s b 00:00: 1", "20s a 01:00: 1", "30s a 02:00: 1", "1m0s a 03:00: 1")
+		d.want(t, "25s a 00:00: 1", "25s b 00:00: 1", "35s a 01:00: 1", "45s a 02:00: 1", "1m0s a 03:00: 1")
 	})
 }
 
 func TestSplitsAreIdleAfterAMinuteByDefault(t *testing.T) {
 	virtual(t, func(t *testing.T, d *diary) {
 		in := sensors(d.began)
-		in.end = 70 * time.Second
+		in.end = 100 * time.Second
 		runVirtual(t, windows(d, in))
-		d.want(t, "1m0s a 00:00: 1", "1m0s b 00:00: 1", "1m0s a 01:00: 1", "1m0s a 02:00: 1", "1m10s a 03:00: 1")
+		d.want(t, "1m10s a 00:00: 1", "1m10s b 00:00: 1", "1m20s a 01:00: 1", "1m30s a 02:00: 1", "1m40s a 03:00: 1")
 	})
 }
 
@@ -191,7 +191,7 @@ func TestTheWatermarkWaitsForTheClock(t *testing.T) {
 	})
 }
 
-// A silent source does not hold back the other inputs of a union. Its watermark follows theirs at checkpoints.
+// A silent source follows the other inputs of a union, at the distance of the idle timeout.
 func TestIdleSourceLetsOthersGo(t *testing.T) {
 	for name, c := range map[string]struct {
 		quiet []scriptedRow // of the source that is silent from then on
@@ -199,9 +199,9 @@ func TestIdleSourceLetsOthersGo(t *testing.T) {
 		want  []string
 	}{
 		"one row": {[]scriptedRow{{0, reading{Sensor: "b"}}}, []sabot.TimeOption{sabot.IdleAfter(15 * time.Second)},
-			[]string{"15s a 00:00: 1", "15s b 00:00: 1", "20s a 01:00: 1", "30s a 02:00: 1", "1m0s a 03:00: 1"}},
+			[]string{"25s a 00:00: 1", "25s b 00:00: 1", "35s a 01:00: 1", "45s a 02:00: 1", "1m0s a 03:00: 1"}},
 		"no row": {nil, []sabot.TimeOption{sabot.IdleAfter(15 * time.Second)},
-			[]string{"15s a 00:00: 1", "20s a 01:00: 1", "30s a 02:00: 1", "1m0s a 03:00: 1"}},
+			[]string{"25s a 00:00: 1", "35s a 01:00: 1", "45s a 02:00: 1", "1m0s a 03:00: 1"}},
 		"without a timeout": {nil, []sabot.TimeOption{sabot.IdleAfter(0)},
 			[]string{"1m0s a 00:00: 1", "1m0s a 01:00: 1", "1m0s a 02:00: 1", "1m0s a 03:00: 1"}},
 	} {

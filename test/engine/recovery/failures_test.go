@@ -105,13 +105,15 @@ func TestRecentBadRecordsStopTheJob(t *testing.T) {
 	forRunsAndInvocations(t, func(h *healthRig) {
 		h.write("a", "2", 20_000)
 		h.run("delay", "")
-		h.write("b", "x", 60)
-		h.run("delay", "")
-		if j := h.expect(web.Stopped, `"flights" rejected 60 records`); len(j.Status.Problems) != 1 {
+		for i := range 10 { // Each run has only a few.
+			h.write(fmt.Sprint("b", i), "x", 10)
+			h.run("delay", "")
+		}
+		if j := h.expect(web.Stopped, `"flights" rejected`); len(j.Status.Problems) != 1 {
 			h.Errorf("problems: %q", j.Status.Problems)
 		}
-		h.write("c", "x", 60)
-		const tooMany = `116 of 1000 records of source "flights" are bad`
+		h.write("c", "x", 10)
+		const tooMany = `105 of 1000 records of source "flights" are bad`
 		h.run("delay", tooMany)
 		first := h.failuresVersion()
 		h.run("delay", tooMany)
@@ -126,8 +128,8 @@ func TestRecentBadRecordsStopTheJob(t *testing.T) {
 		h.run("delay", "")
 		h.opt.MaxBad = 0
 		h.write("d", "x", 1)
-		if res := h.run("delay", ""); res.Dead != 121 {
-			h.Errorf("%d dead letters, want 121", res.Dead)
+		if res := h.run("delay", ""); res.Dead != 111 {
+			h.Errorf("%d dead letters, want 111", res.Dead)
 		}
 		h.expect(web.Stopped, tooMany)
 	})
@@ -175,7 +177,7 @@ func TestReplayEndsTheWarnings(t *testing.T) {
 }
 
 func TestSuccessorReportsTheFailure(t *testing.T) {
-	job := rejectingWorkspace(t, 1000).Job
+	job := rejectingWorkspace(t, 200).Job
 	runtest.InVirtualTime(t, func(t *testing.T) {
 		c := runtest.NewCluster(t, job)
 		c.Opt.As = "meters"
@@ -183,7 +185,7 @@ func TestSuccessorReportsTheFailure(t *testing.T) {
 		c.Worker("a")
 		<-first.Ended
 		c.Wait(c.Coordinator(), "the takeover", func(m *pb.Manifest) bool { return m.Term == 2 })
-		const want = "The job failed and has restarted: 1000 of 1000 records"
+		const want = "The job failed and has restarted: 200 of 200 records"
 		if r := health.Assess(c.Manifest(), time.Now()); !strings.Contains(fmt.Sprint(r.Problems), want) {
 			t.Errorf("the status has %+v, want %q", r, want)
 		}
@@ -196,14 +198,28 @@ func TestSuccessorReportsTheFailure(t *testing.T) {
 }
 
 func TestWorkersFailWithTheJob(t *testing.T) {
-	job := rejectingWorkspace(t, 1000).Job
+	job := rejectingWorkspace(t, 200).Job
 	runtest.InVirtualTime(t, func(t *testing.T) {
 		c := runtest.NewCluster(t, job)
 		c.Coordinator()
 		w := c.Worker("a")
 		<-w.Ended
-		if !errors.Is(w.Err, worker.ErrJobFailed) || !strings.Contains(w.Err.Error(), "1000 of 1000 records") {
+		if !errors.Is(w.Err, worker.ErrJobFailed) || !strings.Contains(w.Err.Error(), "200 of 200 records") {
 			t.Errorf("the worker ended with %v, want the job's error", w.Err)
+		}
+	})
+}
+
+// The good input of earlier runs does not excuse a run that loses its own.
+func TestBadRunStopsTheJob(t *testing.T) {
+	forRunsAndInvocations(t, func(h *healthRig) {
+		h.write("a", "2", 20_000)
+		h.run("delay", "")
+		h.write("b", "x", 11)
+		h.run("delay", `11 of 11 records of source "flights" are bad`)
+		h.write("b", "3", 11)
+		if res := h.run("delay", ""); res.RowsRead != 20_011 || res.Warnings() != "" {
+			h.Errorf("the corrected file gives %d rows, and the warnings %q", res.RowsRead, res.Warnings())
 		}
 	})
 }
@@ -213,10 +229,10 @@ func TestFewBadRecordsAreAProblem(t *testing.T) {
 	forRunsAndInvocations(t, func(h *healthRig) {
 		h.write("a", "2", 1)
 		h.run("delay", "")
-		h.write("b", "x", 30)
+		h.write("b", "x", 10)
 		res := h.run("delay", "")
-		if j := h.expect(web.Stopped, "rejected 30 records"); len(j.Status.Problems) != 1 || res.NewDead != 30 {
-			h.Errorf("problems %q and %d new dead letters, want one problem and 30", j.Status.Problems, res.NewDead)
+		if j := h.expect(web.Stopped, "rejected 10 records"); len(j.Status.Problems) != 1 || res.NewDead != 10 {
+			h.Errorf("problems %q and %d new dead letters, want one problem and 10", j.Status.Problems, res.NewDead)
 		}
 	})
 }

@@ -3,6 +3,8 @@ package sim
 import (
 	"time"
 
+	"github.com/sabot-stream/sabot/checkpoint"
+	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/timers"
 )
 
@@ -51,32 +53,22 @@ func (w *world) mayBeLate(r row) bool {
 	return r.late() || r.index() >= w.arrived[s].gap || predecessorWasIdle || appearedLater
 }
 
-// idleState tracks how long a split has had no rows. Only the mutation UnaskedIdle uses since.
-type idleState struct {
-	timers.IdleDetector
-	since time.Time // time of the first read that returned no rows
+// recordEmptyRead records that a read of a split returned no rows, and lets the split follow the others.
+func (g *group) recordEmptyRead(split int) {
+	trail := g.idleSplits[split]
+	if trail == nil {
+		trail = &timers.Trail{}
+		g.idleSplits[split] = trail
+	}
+	g.follow(split, true)
+	front := checkpoint.Front(g.manifest, g.manifest.Sources[0])
+	trail.Note(base.TimeOf(g.j.now), idleAfter, base.Time(g.watermark(g.splits[split])), front)
 }
 
-// recordEmptyRead records that a read of a split returned no rows.
-func (g *group) recordEmptyRead(split int) {
-	s := g.idleSplits[split]
-	if !s.Quiet() {
-		s.since = g.j.now
-	}
-	was := s.Idle(idleAfter)
-	s.RecordEmpty(g.j.now, idleAfter)
-	g.idleSplits[split] = s
-	if !was && s.Idle(idleAfter) {
-		g.dirty = true
+// follow advances the watermark of a split without rows.
+func (g *group) follow(split int, mayHavePaused bool) {
+	if watermark := g.idleSplits[split].Poll(base.TimeOf(g.j.now), idleAfter, mayHavePaused); watermark != base.NoTime {
+		g.followed[split], g.dirty = int64(watermark), true
 		g.j.stats["idle splits"]++
 	}
-}
-
-// idle reports whether the source's watermark ignores a split.
-func (g *group) idle(split int) bool {
-	s := g.idleSplits[split]
-	if g.j.rules[UnaskedIdle] {
-		return s.Quiet() && g.j.now.Sub(s.since) >= idleAfter
-	}
-	return s.Idle(idleAfter)
 }

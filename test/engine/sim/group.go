@@ -6,6 +6,8 @@ import (
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
+	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/timers"
 )
 
 // group runs a worker's assignment, starting from a committed manifest.
@@ -18,13 +20,14 @@ type group struct {
 	shared   bool         // there are other groups, so rows go through inboxes and outboxes
 	lanes    [2]sourceLane
 
-	pos        map[int]int       // next row of each split
-	splits     map[int]*pb.Split // each split in the newest manifest that lists it
-	idleSplits map[int]idleState // splits whose last read was empty
-	parts      [3][]*partition   // by stage
-	inboxes    [3]*inbox         // by stage; nil unless the group is shared and runs the stage
-	outboxes   [3]*outbox        // likewise
-	dirty      bool              // there is something to commit besides rows
+	pos        map[int]int           // next row of each split
+	splits     map[int]*pb.Split     // each split in the newest manifest that lists it
+	idleSplits map[int]*timers.Trail // splits whose last read was empty
+	followed   map[int]int64         // the watermarks to which such splits have followed the others
+	parts      [3][]*partition       // by stage
+	inboxes    [3]*inbox             // by stage; nil unless the group is shared and runs the stage
+	outboxes   [3]*outbox            // likewise
+	dirty      bool                  // there is something to commit besides rows
 	rounds     rounds
 	backfill   *backfill // nil unless the history is of the kind Edited
 
@@ -63,7 +66,8 @@ func newGroup(k *worker, manifest *pb.Manifest, id uint32) *group {
 		pos:        map[int]int{},
 		rounds:     rounds{passed: manifest.Epoch},
 		splits:     map[int]*pb.Split{},
-		idleSplits: map[int]idleState{},
+		idleSplits: map[int]*timers.Trail{},
+		followed:   map[int]int64{},
 		written:    map[section][]row{},
 		done:       map[string]bool{},
 	}
@@ -154,10 +158,14 @@ func (g *group) syncSplits() {
 // watermark returns a split's watermark. A newly discovered split inherits the source's watermark.
 func (g *group) watermark(split *pb.Split) int64 {
 	s := splitNumber(split)
-	if g.pos[s] == 0 {
-		return split.WatermarkUs
+	if g.j.rules[UnaskedIdle] && g.idleSplits[s] != nil {
+		g.follow(s, false)
+		g.idleSplits[s].Note(base.TimeOf(g.j.now), idleAfter, base.Time(g.followed[s]), checkpoint.Front(g.manifest, g.manifest.Sources[0]))
 	}
-	return max(split.WatermarkUs, origin(s)+int64(g.pos[s]))
+	if g.pos[s] == 0 {
+		return max(split.WatermarkUs, g.followed[s])
+	}
+	return max(split.WatermarkUs, g.followed[s], origin(s)+int64(g.pos[s]))
 }
 
 // committed handles a newly committed manifest.

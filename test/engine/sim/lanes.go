@@ -39,7 +39,7 @@ func (g *group) summaryAtBarrier() timers.Source {
 // new splits one at a time, and each intermediate result is checked against the watermark that a
 // checkpoint would derive from all splits.
 func (g *group) laneWatermark() int64 {
-	want, _ := checkpoint.SourceWatermark(g.currentSource())
+	want := checkpoint.SourceWatermark(g.currentSource())
 	// A source forgets the watermark of a split that leaves the manifest. A lane whose peer still has
 	// that split may advance as far as it could have before the listing.
 	limit := max(want, g.departedWatermark())
@@ -90,7 +90,6 @@ func (g *group) summary(lane int) timers.Source {
 		if s := splitNumber(split); s%len(g.lanes) == lane {
 			sum.Add(timers.Split{
 				Watermark: base.Time(g.watermark(split)),
-				Idle:      g.idle(s),
 				Ended:     split.Ended || g.pos[s] == splitRows,
 				Bounded:   split.Bounded,
 				Settled:   split.Settled,

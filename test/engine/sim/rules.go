@@ -82,7 +82,7 @@ const (
 	StalePeers = "peers with the same splits"
 	// NoNonce: equal manifests have equal bytes, and therefore one version.
 	NoNonce = "nonce"
-	// UnaskedIdle: a split can become idle while its lane is not polling it.
+	// UnaskedIdle: a split can follow the others while its lane is not polling it.
 	UnaskedIdle = "idle when asked"
 	// ListsAgain: a source rediscovers splits that have left the manifest.
 	ListsAgain = "splits listed once"

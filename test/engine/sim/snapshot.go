@@ -49,7 +49,6 @@ func (g *group) snapshot(c *pb.Snapshot) {
 			WatermarkUs:  g.watermark(g.splits[s]),
 			HasWatermark: true,
 			Ended:        g.pos[s] == splitRows,
-			Idle:         g.idle(s),
 			Added:        g.splits[s].Added,
 		})
 	}

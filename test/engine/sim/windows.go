@@ -79,7 +79,6 @@ func (g *group) currentSource() *pb.Source {
 			Bounded:      g.splits[s].Bounded,
 			Settled:      g.splits[s].Settled,
 			Ended:        at == splitRows,
-			Idle:         g.idle(s),
 			WatermarkUs:  g.watermark(g.splits[s]),
 			HasWatermark: true,
 		})

@@ -55,7 +55,7 @@ func TestClientsReadOnlyWhatTheScriptShows(t *testing.T) {
 
 	// This is the remedy that the error names.
 	s.restartWith(s.script + "create view published as select page from out;")
-	c.do("create materialized view shop.w as table published")
+	c.says("create materialized view shop.w as table published", "omits 3 rows") // the folder has other files too
 	c.says("table shop.w", privateValue)
 }
 

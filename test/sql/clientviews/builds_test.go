@@ -29,7 +29,7 @@ func startSlowShop(t *testing.T) *shop {
 	tier.Integration(t)
 	s := newShop(t, takesViews+ownView)
 	s.rate = 50
-	s.write("clicks", strings.Repeat("{}\n", 180_000)+"{}")
+	s.write("clicks", strings.Repeat(noPage+"\n", 180_000)+noPage)
 	s.start()
 	return s
 }
@@ -110,7 +110,7 @@ func TestAFreshReadDoesNotWaitForTheBuildOfAnInvocation(t *testing.T) {
 	tier.Integration(t)
 	s := newShop(t, takesViews+ownView)
 	s.rate = 50
-	s.write("clicks", strings.Repeat("{}\n", 180_000)+"{}")
+	s.write("clicks", strings.Repeat(noPage+"\n", 180_000)+noPage)
 	o := s.options(func(o *run.Options) { o.WakeAlias = "arn:aws:lambda:us-east-1:123456789012:function:shop:wake" })
 	if _, err := run.Invoke(t.Context(), s.job(), o); err != nil {
 		t.Fatal(err)
@@ -176,7 +176,7 @@ func TestAFollowerSkipsTheCheckpointsAtWhichAViewWasBehind(t *testing.T) {
 	}); sabot.KindOf(err) != sabot.Retry {
 		t.Fatalf("during the copy: got %v, want an error of kind Retry", err)
 	}
-	s.write("clicks", "{}")
+	s.write("clicks", noPage)
 	s.mustRunOnce()
 	whole, err := follow(func(m *pb.Manifest, b *pb.Result) {
 		checkpoint.ViewLogOf(m, b.Operator).Skipped = []*pb.SnapshotRange{behind}
@@ -244,3 +244,6 @@ func TestASecondClientOutlastsACancellation(t *testing.T) {
 	}
 	s.await("the view is gone", func() bool { return s.idOf("v") == 0 })
 }
+
+// noPage is the shortest record of the table clicks.
+const noPage = `{"page":null}`

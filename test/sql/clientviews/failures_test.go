@@ -110,7 +110,7 @@ func TestBadInputOfAClientView(t *testing.T) {
 	c := s.connect()
 	c.do("create materialized view shop.n as select count(*) from clicks")
 	s.stop()
-	if err := os.WriteFile(s.write("clicks", "{}"), []byte(strings.Repeat("not JSON\n", 2000)), 0o600); err != nil {
+	if err := os.WriteFile(s.write("clicks", noPage), []byte(strings.Repeat("not JSON\n", 2000)), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	s.start()

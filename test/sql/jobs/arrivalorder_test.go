@@ -124,7 +124,7 @@ func TestEqualTimesKeepTheOrderOfTheInput(t *testing.T) {
 				write(t, fmt.Sprintf("t%d.csv", file), text)
 				s.run(script, 2+file%2, 1, 0)
 			}
-			write(t, "t9.csv", "id,k,c,v,at\n-1,-1,0,1,2002-01-01\n") // it only moves the watermark
+			write(t, "t9.csv", "id,k,c,v,at\n-1,-1,0,1,2002-01-01\n-2,-1,0,1,2002-01-01\n") // they only move the watermark
 			s.run(script, 2, 1, 0)
 			for name, query := range queries {
 				const rowsOf = "select string_agg(q::text, '' order by k, a, b) as x from (%s) q where k >= 0"

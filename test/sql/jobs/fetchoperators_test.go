@@ -103,7 +103,7 @@ func TestFetchAtWatermarks(t *testing.T) {
 				// the first has all its rows by the time that the watermark of the second arrives.
 				inputs := float64(strings.Count(c.view, "events"))
 				j.want("small cache", j.invokeCold(smallCache, nil), 1.1*inputs, 60)
-				j.write("events", 1, func(int) string { return event(0, "09 00:00:00") })
+				j.write("events", 1, func(int) string { return event(0, "07 00:00:00") })
 				j.load()
 				j.wantResult("select sum(n)::int from shop.v", fmt.Sprintf("sum\n%d\n", keys+updates+2))
 			})

@@ -102,7 +102,7 @@ func TestATTLKeepsStateFlat(t *testing.T) {
 			late = append(late, j.stateBytes())
 		}
 	}
-	j.play(days+10, "last,0")
+	j.play(days+10, "last,0", "last,0")
 	peak := func(sizes []map[string]int64, name string) (most int64) {
 		for _, s := range sizes {
 			most = max(most, s[name])

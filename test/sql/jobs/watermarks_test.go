@@ -115,7 +115,7 @@ func TestARowFromTheFutureCountsWhenItsTimeHasCome(t *testing.T) {
 		j.add("e1", -200, 5, 130)
 		j.catchUp()
 		j.wantWatermark("20:40", 0)
-		j.add("e2", -100)
+		j.add("e2", -101, -100)
 		j.catchUp()
 		j.wantWatermark("22:20", 0)
 
@@ -131,18 +131,20 @@ func TestARowFromTheFutureCountsWhenItsTimeHasCome(t *testing.T) {
 
 func TestAQuietFolderStallsAUnionOnlyIfAsked(t *testing.T) {
 	for options, want := range map[string]string{"": "23:50", ", event_time.idle = 'never'": "20:40"} {
-		inHourlyJob(t, "", func(j hourlyJob) {
+		inHourlyJob(t, ", watch = '10s'", func(j hourlyJob) {
 			j.script = `create table quiet (at timestamptz, watermark for at as at)
-				with (connector = 'file', url = 'q*.csv'` + options + `);` +
+				with (connector = 'file', url = 'q*.csv', watch = '10s'` + options + `);` +
 				strings.Replace(j.script, "tumble(e,", "tumble((table e union all table quiet),", 1)
 			j.add("q1", -200)
-			j.add("e1", -100)
+			j.add("e1", -150)
 			j.catchUp()
 			j.wantWatermark("20:40", 0)
 			j.want("select watermark_table from sabot_views", "quiet")
 			time.Sleep(2 * time.Minute)
-			j.add("e2", -10)
+			j.add("e2", -11, -10)
 			j.catchUp()
+			j.wantWatermark("20:40", 0) // The time between two runs does not count.
+			j.runFor(2*time.Minute, run.Options{})
 			j.wantWatermark(want, 0)
 		})
 	}

@@ -21,7 +21,7 @@ import (
 func finishViews(t *testing.T, bucket objstore.Bucket, job, views string) {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "in.csv")
-	rows := "n,s,day\n1,a,2024-01-01\n2,a,2024-01-02\n2,B,2024-01-02\n,,\n"
+	rows := "n,s,day,note\n1,a,2024-01-01,\n2,a,2024-01-02,\n2,B,2024-01-02,\n,,,only nulls\n"
 	if err := os.WriteFile(path, []byte(rows), 0o600); err != nil {
 		t.Fatal(err)
 	}
