@@ -329,7 +329,7 @@ func (r *textReader) badRecord(rec []byte, whole bool, line int64, err error) co
 	if r.in.documents != nil && (r.source.Records != "" || r.in.json != jsonstream.Outside) { // often all on one line
 		bad.Position += fmt.Sprintf(", byte %d", r.in.began.offset)
 	}
-	if b := formats.AsBad(err); b != nil && b.Column != "" {
+	if b := formats.AsBad(err); b != nil && (b.Column != "" || b.Remedy != "") {
 		bad.Column, bad.Remedy = b.Column, b.Remedy
 	}
 	if errors.Is(err, errTooLong) {

@@ -40,7 +40,7 @@ type Flags struct {
 	TakeOver       bool            `commands:"run coordinator replay" help:"Take the job over from the process that is running it."`
 	Wait           bool            `commands:"run replay" help:"If another process is running the job, wait as a standby instead of exiting."`
 	OnBadRecord    string          `commands:"run worker replay" help:"Policy for bad records: continue (and write them to the dead letters) or fail." enum:"continue,fail" default:"continue"`
-	MaxBad         percentage      `commands:"run coordinator replay" help:"Stop if more than this percentage of the recent records of a source or operator is bad, judged over at least 1,000 (default 10%, or as set by the job); 100%: never stop." placeholder:"PERCENT"`
+	MaxBad         percentage      `commands:"run coordinator replay" help:"Stop if more than ten of the recent records of a source or operator are bad or late, and exceed this percentage (default 10%, or as set by the job); 100%: never stop." placeholder:"PERCENT"`
 	HTTP           string          `commands:"run coordinator worker replay healthcheck" help:"Listen address for the web UI, /metrics, /livez, /readyz and, on a coordinator, /v1/scaling (default: none)." placeholder:"HOST:PORT"`
 	HTTPTokenFile  string          `commands:"run coordinator worker replay" name:"http-token-file" help:"File with the bearer token for all HTTP endpoints except /livez, /readyz and /startupz (default: the token itself in $SABOT_HTTP_TOKEN)." placeholder:"FILE"`
 	Pprof          bool            `commands:"run coordinator worker replay" help:"Also serve /debug/pprof at the --http address."`

@@ -40,11 +40,11 @@ type history struct {
 	results results
 
 	lastID    int64
-	closed time.Time // the results for earlier rows are final at the end
+	closed    time.Time // the results for earlier rows are final at the end
 	delivered [2][]record
 	splits    map[int64]string // by id
 	mayBeLate map[int64]bool   // the rows that break the declared delay
-	hasStray  [2]bool // by table
+	hasStray  [2]bool          // by table
 	faults    []string
 	steps     []string
 }

@@ -27,10 +27,12 @@ import (
 type total struct {
 	Shop      string
 	WindowEnd time.Time
-	N, IDs    int64
+	N, Sum    int64
 }
 
-func (t total) String() string { return fmt.Sprint(t.Shop, " ", t.WindowEnd.UTC(), " ", t.N, " ", t.IDs) }
+func (t total) String() string {
+	return fmt.Sprint(t.Shop, " ", t.WindowEnd.UTC(), " ", t.N, " ", t.Sum)
+}
 
 // pair is a row of the join.
 type pair struct {
@@ -79,7 +81,7 @@ func (r *results) job(tables [2]table, options []sabot.TimeOption) *sabot.Job {
 	at := sabot.EventTime("at", append(options, sabot.MaxDelay(delay))...)
 	orders, payments := job.Source("orders", tables[0].source(), at), job.Source("payments", tables[1].source(), at)
 	orders.KeyBy("shop").Window(sabot.Tumbling(time.Minute)).
-		Aggregate("windows", sabot.Count().As("n"), sabot.Sum("id").As("ids")).Sink("windows-out", sinkOf[total](r, "windows"))
+		Aggregate("windows", sabot.Count().As("n"), sabot.Sum("id").As("sum")).Sink("windows-out", sinkOf[total](r, "windows"))
 	sabot.Process(orders.KeyBy("shop"), "timers", func(p *sabot.Proc[string, event, total]) {
 		n, ids := sabot.NewValue[int64](p, "n"), sabot.NewValue[int64](p, "ids")
 		add := func(to *sabot.Value[int64], x int64) int64 {
@@ -110,6 +112,9 @@ func (r *results) job(tables [2]table, options []sabot.TimeOption) *sabot.Job {
 // although it has kept its delay.
 func (h *history) judge() {
 	manifest := h.cluster.Manifest()
+	if manifest == nil {
+		h.Fatalf("the job has never started: %q", h.faults)
+	}
 	late, bad := map[string]map[int64]bool{"windows": {}, "timers": {}, "pairs": {}}, map[string]int{}
 	err := deadletter.Store{Bucket: h.cluster.Bucket, Manifest: manifest}.Each(h.Context(), func(e deadletter.Entry) bool {
 		number, isRow := e.Columns["id"].(json.Number)
@@ -160,7 +165,7 @@ func totalsOf(orders []record, before time.Time) (rows []string) {
 	totals := map[total]total{}
 	for _, x := range orders {
 		if key := (total{Shop: x.Shop, WindowEnd: endOfMinute(x.At)}); x.At.Before(before) {
-			totals[key] = total{key.Shop, key.WindowEnd, totals[key].N + 1, totals[key].IDs + x.ID}
+			totals[key] = total{key.Shop, key.WindowEnd, totals[key].N + 1, totals[key].Sum + x.ID}
 		}
 	}
 	for _, t := range totals {

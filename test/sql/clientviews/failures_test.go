@@ -105,18 +105,18 @@ func TestViewThatNoLongerCompiles(t *testing.T) {
 	c.hasViews("")
 }
 
-func TestBadInputOfAClientView(t *testing.T) {
-	s := startShop(t, takesViews+ownView)
-	c := s.connect()
-	c.do("create materialized view shop.n as select count(*) from clicks")
-	s.stop()
-	if err := os.WriteFile(s.write("clicks", noPage), []byte(strings.Repeat("not JSON\n", 2000)), 0o600); err != nil {
-		t.Fatal(err)
+func TestBadInputOfAClientViewCanBeCorrected(t *testing.T) {
+	s := newShop(t, takesViews+ownView)
+	c := s.connectWhileStopped()
+	c.createOverExpiredClicks("select count(*) from clicks")
+	badFile := s.write("clicks", strings.Repeat("not JSON\n", 2000))
+	if err := s.runOnce(nil); err == nil || !strings.Contains(err.Error(), "are bad") {
+		t.Fatalf("the run has ended with %v, want it to stop at the bad records", err)
 	}
-	s.start()
+	s.must(os.WriteFile(badFile, []byte(noPage+"\n"), 0o600))
 	s.order(4, "cy", 40)
-	c.want("table shop.total", "100")
-	c.says("table shop.n", "error 55000", "are bad")
+	s.mustRunOnce()
+	c.want("table shop.n; table shop.total", "3 100")
 }
 
 // runaway joins 300 rows with themselves four times.

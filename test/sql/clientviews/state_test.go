@@ -78,13 +78,19 @@ func TestMishapKeepsTheStateOfAClientView(t *testing.T) {
 	}
 }
 
+// The view needsPages fails on the record emptyPage.
+const (
+	needsPages = "select count(1 / length(page)) from clicks"
+	emptyPage  = `{"page": ""}` + "\n"
+)
+
 func TestSavepointKeepsTheStateOfAFailedView(t *testing.T) {
 	tier.Integration(t)
 	s := newShop(t, takesViews+ownView)
 	c := s.connectWhileStopped()
-	c.createOverExpiredClicks("select count(*) from clicks")
+	c.createOverExpiredClicks(needsPages)
 	fail := func() (badFile string) {
-		badFile = s.write("clicks", strings.Repeat("not JSON\n", 2000))
+		badFile = s.write("clicks", strings.Repeat(emptyPage, 2000))
 		_ = s.runOnce(nil) // it reports the failed view
 		c.want("select name from sabot_views where failed", "n")
 		return badFile
@@ -117,8 +123,8 @@ func TestRebuildFromExpiredInputNeedsConsent(t *testing.T) {
 	tier.Integration(t)
 	s := newShop(t, takesViews+ownView)
 	c := s.connectWhileStopped()
-	c.createOverExpiredClicks("select count(*) from clicks")
-	badFile := s.write("clicks", strings.Repeat("not JSON\n", 2000))
+	c.createOverExpiredClicks(needsPages)
+	badFile := s.write("clicks", strings.Repeat(emptyPage, 2000))
 	_ = s.runOnce(nil) // it reports the failed view
 	s.must(os.Remove(badFile))
 	s.write("clicks", `{"page": "home"}`)
