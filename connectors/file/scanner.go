@@ -11,6 +11,7 @@ import (
 	"math"
 
 	"github.com/sabot-stream/sabot"
+	"github.com/sabot-stream/sabot/arrow/text"
 	"github.com/sabot-stream/sabot/connectors"
 	"github.com/sabot-stream/sabot/formats"
 	"github.com/sabot-stream/sabot/internal/codec/jsonstream"
@@ -32,6 +33,7 @@ type recordScanner struct {
 	text    textStream
 	format  Format
 	comma   byte // 0 unless the format is CSV
+	fields  int  // in a CSV record; 0 if that is unknown
 	growing bool // an unterminated last record may be incomplete
 
 	cursor // position of buf[from]; the checksum lags until here is called
@@ -168,7 +170,7 @@ func (r *recordScanner) next() (rec []byte, line int64, err error) {
 	for {
 		end := search.find(r.buf[r.from+scanned:])
 		if end >= 0 && scanned+end <= maxRecord {
-			return r.take(r.from + scanned + end), line, nil
+			return r.take(r.from + r.lengthOf(r.buf[r.from:r.from+scanned+end], search.hasQuotes)), line, nil
 		}
 		scanned = len(r.buf) - r.from
 		// The limit applies to the record's length, never to the buffer's, so that replay is
@@ -196,6 +198,22 @@ func (r *recordScanner) next() (rec []byte, line int64, err error) {
 			return nil, line, err
 		}
 	}
+}
+
+// maxBadLines is the number of lines that one bad CSV record may span.
+const maxBadLines = 10
+
+// lengthOf returns the length of a terminated record. If it is a malformed CSV record with many lines, that is only its
+// first line: a stray quote must not turn all rows up to the next quote into one dead letter.
+func (r *recordScanner) lengthOf(rec []byte, hasQuotes bool) int {
+	if !hasQuotes || bytes.Count(rec, []byte{r.end}) <= maxBadLines {
+		return len(rec)
+	}
+	fields, err := text.SplitCSV(bytes.TrimRight(rec, "\r\n"), r.comma, nil)
+	if err == nil && (r.fields == 0 || len(fields) == r.fields) {
+		return len(rec)
+	}
+	return bytes.IndexByte(rec, r.end) + 1
 }
 
 // nextDocument is next for a stream of JSON documents.
@@ -228,6 +246,10 @@ func (r *recordScanner) nextDocument() (rec []byte, line int64, err error) {
 		}
 		r.line, r.json = r.line+countLines(data[:step.N]), s.State
 		r.consume(step.N)
+		if step.HasRecords {
+			return nil, r.began.line, invalidf("read %s: at line %d, byte %d, %v. This damage hides many records, so correct the file",
+				r.path, r.began.line, r.began.offset, step.Err)
+		}
 		if step.Err != nil {
 			return step.Record, r.began.line, &formats.Bad{Reason: step.Err.Error()}
 		}
@@ -267,10 +289,11 @@ func (r *recordScanner) likelyDocument() []byte {
 
 // lineEnd is an incremental, quote-aware search for the end of a record.
 type lineEnd struct {
-	end    byte // line terminator
-	comma  byte // 0 disables quoting
-	quoted bool // inside quotes
-	fresh  bool // a quote at this point opens a field or completes an escaped quote
+	end       byte // line terminator
+	comma     byte // 0 disables quoting
+	quoted    bool // inside quotes
+	hasQuotes bool // some field was quoted
+	fresh     bool // a quote at this point opens a field or completes an escaped quote
 }
 
 // find returns the index in b after the terminator, or -1. A quote inside an unquoted field is
@@ -291,7 +314,7 @@ func (s *lineEnd) find(b []byte) int {
 			s.quoted, s.fresh = false, true
 		case s.quoted:
 		case c == '"' && s.fresh:
-			s.quoted = true
+			s.quoted, s.hasQuotes = true, true
 		case c == s.end:
 			return i + 1
 		default:

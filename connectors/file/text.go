@@ -110,6 +110,7 @@ func (r *textReader) begin(ctx context.Context) error {
 	}
 	// CSV fields are matched by header name, because the column order may differ between files.
 	names := r.columns.names
+	r.in.fields = len(names)
 	if known := r.source.known; known != nil {
 		r.extraColumns = slices.DeleteFunc(slices.Clone(names),
 			func(n string) bool { return slices.Contains(known, n) })
@@ -300,7 +301,8 @@ func (s Source) newCSVDecoder(ctx context.Context, path string, header []string,
 		if _, inFolder := partitionValue(path, c.Name); inFolder {
 			return nil, undeclaredPartition(path, c.Name)
 		}
-		lacks := fmt.Sprintf("header has no column %q%s", c.Name, base.DidYouMean(c.Name, header))
+		others := slices.DeleteFunc(slices.Clone(header), declared.HasField)
+		lacks := fmt.Sprintf("header has no column %q%s", c.Name, base.DidYouMean(c.Name, others))
 		if !slices.ContainsFunc(header, declared.HasField) { // The file does not belong to the source.
 			return nil, invalidf("read %s: its %s", path, lacks)
 		}

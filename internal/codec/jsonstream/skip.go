@@ -14,11 +14,12 @@ type skipper struct {
 	object bool  // it starts with a brace
 	indent int   // of its first line
 
-	size   int64
-	depth  int
-	quoted bool
-	pretty bool // the document continues on further lines
-	last   byte // the last byte outside strings, other than white space; 0 at the start
+	size           int64
+	depth          int
+	objects, outer int // the objects that have begun; of these, the ones outside all brackets
+	quoted         bool
+	pretty         bool // the document continues on further lines
+	last           byte // the last byte outside strings, other than white space; 0 at the start
 }
 
 func oneOf(c byte, set string) bool { return strings.IndexByte(set, c) >= 0 }
@@ -67,7 +68,12 @@ func (k *skipper) token(in window, at int) (done, ok bool) {
 		}
 	case c == '"':
 		k.quoted = oneOf(k.last, "\x00{[,:")
-	case c == '{' || c == '[':
+	case c == '{':
+		if k.objects++; k.depth == 0 {
+			k.outer++
+		}
+		k.depth++
+	case c == '[':
 		k.depth++
 	case c == '}' || (c == ']' && !inObject):
 		k.depth = max(0, k.depth-1)

@@ -14,8 +14,9 @@ const (
 	// MaxRecord is the size in bytes above which a record is bad.
 	MaxRecord = 16 << 20
 
-	maxRaw   = 64 << 10 // prefix of a bad record that is kept
-	maxSpace = 4096     // limits the lookahead over white space
+	maxRaw     = 64 << 10 // prefix of a bad record that is kept
+	fewRecords = 10       // see Step.HasRecords
+	maxSpace   = 4096     // limits the lookahead over white space
 )
 
 var (
@@ -55,6 +56,8 @@ type Step struct {
 	Start  int    // index at which the text begins, after any separators
 	Record []byte // nil if there is none; valid until the input changes or the next call
 	Err    error  // the reason why Record is bad; Record is then cut to 64 KiB, and may be empty
+	// HasRecords means that the bad text seems to span many records, which one dead letter would hide.
+	HasRecords bool
 }
 
 // Stalled reports whether the splitter needs more input or, at the end of the input, is done.
@@ -295,5 +298,7 @@ func (s *Splitter) resumeSkip(in window, at int) Step {
 		err = fmt.Errorf("%w; %d bytes were skipped", err, s.skip.size)
 	}
 	step.Record, step.Err = bytes.TrimRight(s.raw, space), err
+	isCut := s.skip.size > maxRaw && s.skip.err != ErrTooLong
+	step.HasRecords = s.skip.outer > fewRecords || (isCut && s.skip.objects > fewRecords)
 	return step
 }
