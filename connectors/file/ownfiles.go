@@ -11,13 +11,13 @@ import (
 // ownFiles recognizes the files that a job has written itself. A listing skips them, or a job whose results
 // are below its input folder would feed on them.
 type ownFiles struct {
-	job     string
-	outputs []string // the folders of its sinks, as bucketurl.Canonical names them
-	state   string   // likewise for its folder in its bucket; may be empty
+	job, run string
+	outputs  []string // the folders of its sinks, as bucketurl.Canonical names them
+	state    string   // likewise for its folder in its bucket; may be empty
 }
 
 func ownFilesOf(env connectors.Env) (own ownFiles) {
-	own.job = env.Job
+	own.job, own.run = env.Job, env.Run
 	for _, place := range env.Outputs {
 		own.outputs = append(own.outputs, bucketurl.Canonical(place)+"/")
 	}
@@ -35,6 +35,9 @@ func (own ownFiles) has(path string) bool {
 	}
 	name := outputName.FindStringSubmatch(filepath.Base(path))
 	isOutput := name != nil && name[1] == own.job
+	if isOutput && name[2] == own.run { // Its sink may have moved since.
+		return true
+	}
 	if !isOutput && !strings.Contains("/"+path, "/"+own.job+"/") {
 		return false
 	}

@@ -208,10 +208,13 @@ func (s Sink) put(
 	return err
 }
 
+// maxClockSkew is twice the error that a job tolerates in the clock of a worker.
+const maxClockSkew = 2 * time.Minute
+
 // checkIsRetry fails unless the file that has an output's name stems from an earlier attempt to publish it. A job
 // whose bucket was restored from a copy uses the numbers of its outputs again, for other rows.
 //
-// Neither sign suffices alone: clocks differ, and another version may encode the same rows differently.
+// The content decides only if the clocks cannot, because another version may encode the same rows differently.
 func (s Sink) checkIsRetry(ctx context.Context, b objstore.Bucket, id connectors.OutputID, key string,
 	body objstore.Pieces) error {
 	for o, err := range b.List(ctx, key) {
@@ -221,12 +224,14 @@ func (s Sink) checkIsRetry(ctx context.Context, b objstore.Bucket, id connectors
 		if o.Key != key || !o.Modified.Before(id.Opened) {
 			continue
 		}
-		stored, _, err := b.Get(ctx, key)
-		if err != nil || bytes.Equal(stored, bytes.Join(body, nil)) {
-			return err
+		if id.Opened.Sub(o.Modified) < maxClockSkew {
+			stored, _, err := b.Get(ctx, key)
+			if err != nil || bytes.Equal(stored, bytes.Join(body, nil)) {
+				return err
+			}
 		}
-		return sabot.Permanent(fmt.Errorf("%s already has the file %s with other rows, as if the job's bucket had been "+
-			"restored from a copy: put back the newer bucket, or move that file away to keep both", s.URL, key))
+		return sabot.Permanent(fmt.Errorf("%s already has an earlier file %s, as if the job's bucket had been "+
+			"restored from a copy: put back the newer bucket, or move that file away to keep both, which may repeat rows", s.URL, key))
 	}
 	return nil
 }
