@@ -143,10 +143,13 @@ func (f *applier) applySplits() {
 			continue
 		}
 		sp := f.splits[splitID{s.Source, s.Id}]
+		if !sp.Ended { // Afterwards, the discoveries keep the trail.
+			sp.Trail = s.Trail
+		}
 		sp.Position, sp.Rows, sp.Ended, sp.Done, sp.Dead = s.Position, s.Rows, s.Ended, s.Done, s.Dead
 		sp.Idle, sp.Joined, sp.ReadUs = s.Idle, sp.Added != 0, s.ReadUs
 		sp.Problem, sp.Interrupted = s.Problem, s.Interrupted
-		sp.Ahead, sp.Trail, sp.StrayUs = s.Ahead, s.Trail, s.StrayUs
+		sp.Ahead, sp.StrayUs = s.Ahead, s.StrayUs
 		if !hasInheritedSince(sp, s) {
 			sp.DeferredUs = s.DeferredUs
 		}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 	"github.com/sabot-stream/sabot/internal/base"
+	"github.com/sabot-stream/sabot/timers"
 )
 
 // Listing is the result of enumerating a source's splits.
@@ -91,6 +92,7 @@ func Discovered(manifest *pb.Manifest, l Listing, owner func() uint32) (f Found)
 	// An ended split that could still have successors is dropped only if they are listed by now.
 	past := func(s *pb.Split) bool { return s.Ended && (!hasSuccessors(s) || ended[s.Id] != nil) }
 	// Classify the known splits as replaced, unchanged, finished and deleted, or missing.
+	awaited := firstAwaited(src)
 	gone := l.retire(manifest, src)
 	for _, s := range src.Splits {
 		n := now[s.Id]
@@ -98,7 +100,7 @@ func Discovered(manifest *pb.Manifest, l Listing, owner func() uint32) (f Found)
 		case gone[s.Id]:
 		case n != nil && n.Version == s.Version:
 			if past(s) && hasSuccessors(s) && !s.Settled {
-				s.Settled, f.Changed = true, true
+				f.Changed = l.settle(s) || f.Changed
 			}
 		case past(s):
 			gone[s.Id], s.Settled, f.Changed = true, true, true
@@ -117,7 +119,7 @@ func Discovered(manifest *pb.Manifest, l Listing, owner func() uint32) (f Found)
 	}
 	recordStray(src)
 	// Add new splits. A new version of a split waits until the old version is gone.
-	start := l.startingWatermark(src)
+	start := l.startingWatermark(src, awaited)
 	for _, n := range l.Now {
 		if was[n.Id] != nil && !gone[n.Id] {
 			continue
@@ -126,6 +128,9 @@ func Discovered(manifest *pb.Manifest, l Listing, owner func() uint32) (f Found)
 			src.Discoveries++
 		}
 		f.Added = append(f.Added, admit(src, n, start, owner))
+		if old := was[n.Id]; old != nil && isSetAside(old) && old.Version == n.Version {
+			l.continueTrail(old, f.Added[len(f.Added)-1])
+		}
 		if n.FollowsGap {
 			src.Gaps++
 		}
@@ -188,16 +193,10 @@ func NumberSplits(src *pb.Source) {
 // would never rise in a folder whose files keep arriving while others are being read. So new files
 // start after those of the earlier listings that have been read completely, as they would have in a
 // faster job. This does not apply to a backlog that a start has found, or that spans several listings.
-func (l Listing) startingWatermark(src *pb.Source) base.Time {
+func (l Listing) startingWatermark(src *pb.Source, firstOpen uint64) base.Time {
 	watermark := WatermarkOf(src)
 	if !l.Archives || l.Starting || src.Truncated {
 		return watermark
-	}
-	firstOpen := src.Discoveries + 1
-	for _, s := range src.Splits {
-		if !s.Ended || s.Interrupted {
-			firstOpen = min(firstOpen, s.Added)
-		}
 	}
 	for _, s := range src.Splits {
 		if s.Added < firstOpen {
@@ -205,6 +204,48 @@ func (l Listing) startingWatermark(src *pb.Source) base.Time {
 		}
 	}
 	return watermark
+}
+
+// firstAwaited returns the first discovery of which some split may have further rows.
+func firstAwaited(src *pb.Source) uint64 {
+	first := src.Discoveries + 1
+	for _, s := range src.Splits {
+		if !s.Ended || s.Interrupted || (isSetAside(s) && !s.Settled) {
+			first = min(first, s.Added)
+		}
+	}
+	return first
+}
+
+// settle lets the watermark pass an ended split that has no successor, and reports whether that needs a commit.
+//
+// A split that is set aside first waits as long as a silent one. Its writer may only have to finish a line, or its
+// owner to correct it.
+func (l Listing) settle(s *pb.Split) bool {
+	if !isSetAside(s) || l.IdleAfter == 0 {
+		s.Settled = true
+		return true
+	}
+	trail, now := TrailOf(s.Trail), base.TimeOf(l.At)
+	if len(trail.Marks) == 0 {
+		trail = timers.Trail{}
+		hasBegun := trail.Note(now, l.IdleAfter, WatermarkOf(s), l.front)
+		s.Trail = StoredTrail(trail)
+		return hasBegun
+	}
+	s.Settled = trail.Poll(now, l.IdleAfter, l.Starting) != base.NoTime
+	s.Trail = StoredTrail(trail)
+	return s.Settled || l.Starting
+}
+
+// continueTrail lets the retry of a split that is set aside follow the other splits. Each start retries it, so
+// short runs would otherwise wait for it forever.
+func (l Listing) continueTrail(old, retry *pb.Split) {
+	trail, now := TrailOf(old.Trail), base.TimeOf(l.At)
+	watermark := max(WatermarkOf(retry), trail.Poll(now, l.IdleAfter, l.Starting))
+	trail.Note(now, l.IdleAfter, watermark, l.front)
+	retry.WatermarkUs, retry.HasWatermark = StoredWatermark(watermark)
+	retry.Trail = StoredTrail(trail)
 }
 
 // admit returns a listed split as the manifest stores it.
@@ -229,7 +270,8 @@ func admit(src *pb.Source, n *pb.Split, watermark base.Time, owner func() uint32
 	if s.Ended && s.Problem == "" {
 		s.Done = 1
 	}
-	if n.Replaces != "" { // a split and its successors count once
+	s.Settled = s.Ended && s.Problem != "" // No lane has waited for it.
+	if n.Replaces != "" {                  // a split and its successors count once
 		src.PastSplits--
 	}
 	return s

@@ -30,7 +30,7 @@ func (l Listing) Stale(manifest *pb.Manifest) bool {
 }
 
 // hasSuccessors reports whether other splits may continue where this one ends.
-func hasSuccessors(s *pb.Split) bool { return !s.Bounded || s.Interrupted }
+func hasSuccessors(s *pb.Split) bool { return !s.Bounded || s.Interrupted || s.Problem != "" }
 
 // Successors maps the id of each split that a listed split replaces to the id of that successor.
 func Successors(listed []*pb.Split) map[string]string {

@@ -2,6 +2,7 @@ package checkpoint
 
 import (
 	"testing"
+	"time"
 
 	"github.com/sabot-stream/sabot/checkpoint/pb"
 )
@@ -22,17 +23,20 @@ func TestStaleSuccessorIsIgnored(t *testing.T) {
 	}
 }
 
-// A file that has moved holds the watermark until a discovery has seen it. An unreadable one does not.
+// A file that has moved holds the watermark until a discovery has seen it. An unreadable one waits for the timeout.
 func TestWatermarkOfASplitSetAside(t *testing.T) {
-	for _, moved := range []bool{false, true} {
+	for moved, want := range map[bool]int{true: 1, false: 7} {
 		s := &pb.Split{Id: "a", Bounded: true, Ended: true, Problem: "why", Interrupted: moved}
-		src := &pb.Source{Name: "in", Live: true, Splits: []*pb.Split{s}}
-		manifest, before := &pb.Manifest{Sources: []*pb.Source{src}}, HoldsWatermark(src, s)
-		l := ListingOf(manifest, src)
-		l.Now = CopySplits(src)
-		Discovered(manifest, l, func() uint32 { return 0 })
-		if before != moved || HoldsWatermark(src, s) {
-			t.Errorf("moved %v: it holds the watermark before the discovery: %v, after: %v", moved, before, HoldsWatermark(src, s))
+		ahead := &pb.Split{Id: "b", Bounded: true, Ended: true, HasWatermark: true, WatermarkUs: 1}
+		src := &pb.Source{Name: "in", Live: true, Splits: []*pb.Split{s, ahead}}
+		manifest, listings := &pb.Manifest{Sources: []*pb.Source{src}}, 0
+		for ; HoldsWatermark(src, s) && listings < 100; listings++ {
+			l := ListingOf(manifest, src)
+			l.Now, l.IdleAfter, l.At = CopySplits(src), time.Minute, time.Unix(1e9+10*int64(listings), 0)
+			Discovered(manifest, l, func() uint32 { return 0 })
+		}
+		if listings != want {
+			t.Errorf("moved %v: it holds the watermark for %d listings, want %d", moved, listings, want)
 		}
 	}
 }

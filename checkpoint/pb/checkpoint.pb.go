@@ -386,8 +386,9 @@ type Rejection_BadRecords int32
 
 const (
 	Rejection_NONE     Rejection_BadRecords = 0
-	Rejection_OF_INPUT Rejection_BadRecords = 1 // they cannot be decoded, or are late
+	Rejection_OF_INPUT Rejection_BadRecords = 1 // they cannot be decoded
 	Rejection_OF_QUERY Rejection_BadRecords = 2 // an expression or a function fails on them
+	Rejection_LATE     Rejection_BadRecords = 3
 )
 
 // Enum value maps for Rejection_BadRecords.
@@ -396,11 +397,13 @@ var (
 		0: "NONE",
 		1: "OF_INPUT",
 		2: "OF_QUERY",
+		3: "LATE",
 	}
 	Rejection_BadRecords_value = map[string]int32{
 		"NONE":     0,
 		"OF_INPUT": 1,
 		"OF_QUERY": 2,
+		"LATE":     3,
 	}
 )
 
@@ -11835,7 +11838,7 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\x06replan\x18\xe0\x03 \x01(\bR\x06replan\"<\n" +
 	"\aBacklog\x12\x1a\n" +
 	"\boperator\x18\x01 \x01(\tR\boperator\x12\x15\n" +
-	"\x06age_ms\x18\x02 \x01(\x03R\x05ageMs\"\xa7\x04\n" +
+	"\x06age_ms\x18\x02 \x01(\x03R\x05ageMs\"\xb1\x04\n" +
 	"\tRejection\x12\x1a\n" +
 	"\boperator\x18\x01 \x01(\tR\boperator\x12\x14\n" +
 	"\x05error\x18\x02 \x01(\tR\x05error\x12:\n" +
@@ -11861,12 +11864,13 @@ const file_checkpoint_pb_checkpoint_proto_rawDesc = "" +
 	"\x12\x11\n" +
 	"\rDAMAGED_STATE\x10\v\x12\x16\n" +
 	"\x12CHANGED_DEFINITION\x10\f\x12\x10\n" +
-	"\fOMITTED_ROWS\x10\r\"2\n" +
+	"\fOMITTED_ROWS\x10\r\"<\n" +
 	"\n" +
 	"BadRecords\x12\b\n" +
 	"\x04NONE\x10\x00\x12\f\n" +
 	"\bOF_INPUT\x10\x01\x12\f\n" +
-	"\bOF_QUERY\x10\x02\"\xf8\x03\n" +
+	"\bOF_QUERY\x10\x02\x12\b\n" +
+	"\x04LATE\x10\x03\"\xf8\x03\n" +
 	"\x04Load\x126\n" +
 	"\x06splits\x18\x01 \x03(\v2\x1e.sabot.checkpoint.v1.SplitLoadR\x06splits\x123\n" +
 	"\x05lanes\x18\x02 \x03(\v2\x1d.sabot.checkpoint.v1.LaneLoadR\x05lanes\x12%\n" +

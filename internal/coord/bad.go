@@ -210,15 +210,17 @@ func (r *badRecords) explain(manifest *pb.Manifest, limit float64) error {
 	switch {
 	case isLate:
 		b.WriteString("\nThe results for their times are final. To include the rows, compute these again from the stored " +
-			"input, with --rebuild VIEW or --fresh. For later rows, raise the delay of the table's WATERMARK, or set " +
-			"event_time.late = 'drop'.")
+			"input: with --rebuild VIEW if only views have missed them, and otherwise with --fresh. For later rows, raise " +
+			"the delay of the table's WATERMARK, or set event_time.late = 'drop'.")
 	case r.remedy != "":
 		fmt.Fprintf(&b, "\nTo accept such %s, %s.", strings.Fields(r.what)[0], r.remedy)
 	}
 	b.WriteString("\nAfter you fix the job or the input, the next start reads the uncommitted records again. " +
 		"To continue without them, run once with --max-bad 100% (SABOT_MAX_BAD=100%); they are then kept as dead letters.")
 	kind := pb.Rejection_OF_QUERY
-	if isLate || 2*r.undecoded > r.bad || checkpoint.SourceOf(manifest, r.name) != nil {
+	if isLate {
+		kind = pb.Rejection_LATE
+	} else if 2*r.undecoded > r.bad || checkpoint.SourceOf(manifest, r.name) != nil {
 		kind = pb.Rejection_OF_INPUT
 	}
 	return operatorError{operator: r.name, badRecords: kind, error: base.WithKind(base.Invalid, errors.New(b.String()))}

@@ -103,14 +103,15 @@ func (c Containment) CanSetAside(manifest *pb.Manifest, rejections []*pb.Rejecti
 // with its state once the input is corrected.
 //
 // If other results accept the same records, they wait only if the script has declared what these records violate. They
-// wait neither for a failing expression or function, nor for a client's view.
+// wait neither for a failing expression or function, nor for a client's view. A client chooses its expressions and
+// windows, so these never stop the job.
 func (c Containment) outlastsBadRecords(n *plan.Node, cause *pb.Rejection, failed []*plan.Node) bool {
 	isOfClient := n.View != nil && slices.ContainsFunc(c.Plan.Script, func(s plan.Statement) bool {
 		return s.View == n.View.Name && s.IsFromClient()
 	})
 	isOfQuery := cause.BadRecords == pb.Rejection_OF_QUERY
 	switch {
-	case cause.BadRecords == pb.Rejection_NONE, isOfClient && isOfQuery:
+	case cause.BadRecords == pb.Rejection_NONE, isOfClient && cause.BadRecords != pb.Rejection_OF_INPUT:
 		return false
 	case !isOfClient && !isOfQuery:
 		return true

@@ -255,8 +255,8 @@ func (l *sourceLane) lost(s *activeSplit, err error) error {
 	return s.close()
 }
 
-// setAside ends a split at its current position, so that the other splits and the watermark
-// continue.
+// setAside ends a split at its current position, so that the other splits continue. It holds the watermark
+// until a discovery settles it.
 func (l *sourceLane) setAside(s *activeSplit, why *connectors.SetAside) error {
 	s.ended, s.interrupted = true, why.Interrupted
 	text := strings.ToValidUTF8(why.Error(), "\uFFFD") // it may quote damaged data

@@ -58,7 +58,7 @@ func (l *sourceLane) summarize(in *sourceInput) timers.Source {
 			own.Add(timers.Split{
 				Watermark: s.watermark,
 				Ended:     s.ended,
-				Bounded:   s.split.Bounded && !s.interrupted,
+				Bounded:   s.split.Bounded && s.problem == "",
 				Settled:   s.settled,
 			})
 		}
