@@ -178,7 +178,7 @@ func TestAMissingTimestampIsNull(t *testing.T) {
 		create table src (n int, _timestamp timestamptz) with (KAFKA, topic = 'orders');
 		create table dst with (KAFKA, topic = 'out', create = true);
 		insert into dst select _timestamp, _timestamp is null as missing from src`,
-		&kgo.Record{Value: []byte("{}"), Timestamp: time.UnixMilli(-1)})
+		&kgo.Record{Value: []byte(`{"n": 1}`), Timestamp: time.UnixMilli(-1)})
 	w.Expect("run --until-idle", 0)
 	got := records(t, brokers, "out")
 	if len(got) != 1 || string(got[0].Value) != `{"missing":true}` || got[0].Timestamp.Before(began) {

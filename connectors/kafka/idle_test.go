@@ -88,8 +88,8 @@ func TestUntilIdleWithOpenTransaction(t *testing.T) {
 	wantRows(2)
 }
 
-// Under the default timeout, even the first short run does not wait for partitions that have never had a row.
-func TestShortRunSkipsEmptyPartitions(t *testing.T) {
+// The first rows of a partition may arrive just after a short run.
+func TestShortRunWaitsForEmptyPartitions(t *testing.T) {
 	type sale struct{ At time.Time }
 	c := cluster(t, 4)
 	client, err := kgo.NewClient(kgo.SeedBrokers(c.ListenAddrs()...), kgo.RecordPartitioner(kgo.ManualPartitioner()))
@@ -97,24 +97,29 @@ func TestShortRunSkipsEmptyPartitions(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer client.Close()
-	for _, hour := range []string{"10", "11"} {
-		r := &kgo.Record{Topic: "orders", Value: []byte(`{"at": "2026-01-01T` + hour + `:00:00Z"}`)}
-		if err := client.ProduceSync(t.Context(), r).FirstErr(); err != nil {
-			t.Fatal(err)
+	var sales atomic.Int64
+	bucket := t.TempDir()
+	for partition := range int32(4) {
+		for _, hour := range []string{"10", "11"} {
+			r := &kgo.Record{Topic: "orders", Partition: partition, Value: []byte(`{"at": "2026-01-01T` + hour + `:00:00Z"}`)}
+			if err := client.ProduceSync(t.Context(), r).FirstErr(); err != nil {
+				t.Fatal(err)
+			}
 		}
-	}
-	for _, lanes := range []int{1, 4} {
-		var windows atomic.Int64
 		job := sabot.NewJob("empty")
 		job.Source("orders", kafka.Source{Brokers: c.ListenAddrs(), Topic: "orders", Like: sale{}}, sabot.EventTime("at")).
 			KeyBy("at").Window(sabot.Tumbling(time.Hour)).Aggregate("sales", sabot.Count()).
 			Immediate("out", callback.Immediate(func(_ context.Context, rows []struct{ Count int64 }) error {
-				windows.Add(int64(len(rows)))
+				for _, row := range rows {
+					sales.Add(row.Count)
+				}
 				return nil
 			}))
-		_, err = run.Run(t.Context(), job, run.Options{Bucket: t.TempDir(), UntilIdle: true, Lanes: lanes})
-		if err != nil || windows.Load() != 1 {
-			t.Errorf("with %d lanes, %d windows have closed, want 1: %v", lanes, windows.Load(), err)
+		if _, err := run.Run(t.Context(), job, run.Options{Bucket: bucket, UntilIdle: true, Lanes: 4}); err != nil {
+			t.Fatal(err)
 		}
+	}
+	if sales.Load() != 4 {
+		t.Errorf("the first hour has %d sales, want one of each partition", sales.Load())
 	}
 }

@@ -79,8 +79,8 @@ func TestEveryRowIsAccountedFor(t *testing.T) {
 		inWindows += n
 	}
 	s, _ := j.inspect()
-	if inWindows+s.RowsLate+s.RowsDead != int64(len(written)) || s.RowsRead != int64(len(written)) {
-		t.Errorf("%d counted + %d late + %d dead, want %d", inWindows, s.RowsLate, s.RowsDead, len(written))
+	if inWindows+s.RowsDead != int64(len(written)) || s.RowsRead != int64(len(written)) {
+		t.Errorf("%d counted + %d dead letters, want %d", inWindows, s.RowsDead, len(written))
 	}
 	if s.RowsLate == 0 {
 		t.Error("no row was late, so the test proves nothing")

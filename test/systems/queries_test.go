@@ -183,7 +183,7 @@ func TestUnusualKafkaRecords(t *testing.T) {
 		expression, want string
 	}{
 		"repeated, null and binary headers": {
-			kgo.Record{Value: []byte("{}"), Headers: []kgo.RecordHeader{
+			kgo.Record{Value: []byte(`{"s": null}`), Headers: []kgo.RecordHeader{
 				{Key: "hop", Value: []byte("first")}, {Key: "hop", Value: []byte("last")},
 				{Key: "empty"}, {Key: "raw", Value: []byte{0, 0xfe}},
 			}},

@@ -209,6 +209,7 @@ func TestAnOlderRecordDoesNotUndoATombstone(t *testing.T) {
 		&kgo.Record{Key: []byte("a"), Timestamp: atMinute(10), Value: []byte(`{"price": 10}`)},
 		&kgo.Record{Key: []byte("a"), Timestamp: atMinute(40)},
 		&kgo.Record{Key: []byte("a"), Timestamp: atMinute(30), Value: []byte(`{"price": 30}`)},
+		&kgo.Record{Key: []byte("y"), Timestamp: atMinute(99), Value: []byte(`{"price": 99}`), Partition: 1},
 		&kgo.Record{Key: []byte("z"), Timestamp: atMinute(99), Value: []byte(`{"price": 99}`)})
 	j.Expect("run --until-idle", 0)
 	j.want("select price from j.v order by at", "30 0")

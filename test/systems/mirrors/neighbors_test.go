@@ -25,11 +25,11 @@ import (
 
 // neighborTables declares the input besides the mirror. The verbs are a folder, the URL of a
 // service, and one of eventTimes.
-const neighborTables = `set client_views = true;
+const neighborTables = `set client_views = true; set max_bad = '60%%';
 	create table events (at timestamp, who int, cents int, zip int, code int, size struct(kg int, cm int),
 		%[3]s - interval '2 days') with (connector = 'file', url = '%[1]s/*.jsonl.gz', watch = '500ms');
 	create table hasty (at timestamp, cents int, watermark for at as at)
-		with (connector = 'file', url = '%[1]s/*.jsonl.gz', watch = '500ms');
+		with (connector = 'file', url = '%[1]s/*.jsonl.gz', watch = '500ms', event_time.late = 'drop');
 	create function ask(x jsonb) returns jsonb language http with (url = '%[2]s');`
 
 // All views of events share the operator that computes the second of these.
