@@ -40,7 +40,8 @@
 //
 // [EventTime] and [EventTimeOf] assign each row of a source its event time. The watermark trails
 // the highest event time by [MaxDelay], and triggers windows and timers. Rows behind the watermark
-// are late; see [Stream.Late]. The watermark also waits for whole files and for the clock, unless
+// are late, and become dead letters; see [Stream.Late] and [DropLate].
+// The watermark also waits for whole files and for the clock, unless
 // the source is [Ordered].
 //
 // # Decimals

@@ -22,8 +22,8 @@ type SourceCapabilities struct {
 	Archives bool
 	// StartsAtEnd means that a new source skips the rows that exist when it is first described.
 	StartsAtEnd bool
-	// Backlog is set by a log or a queue, whose splits may hold rows before the job first reads
-	// them. These rows may have been loaded in any order, so the engine treats them as
+	// Backlog is set by a log or a queue, whose splits may hold rows when the job
+	// starts. These rows may have been loaded in any order, so the engine treats them as
 	// Chunk.Unordered. The readers must implement EndProber.
 	Backlog Backlog
 	// Fixed means that Describe always returns the same splits, such as a single file, so the source

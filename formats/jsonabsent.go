@@ -88,7 +88,8 @@ func (m *member) isNewSince(visit uint64) bool { return m.since > visit && !m.is
 func (o *jsonObject) namesSince(visit uint64) []string {
 	var added, others []string
 	for _, m := range o.members {
-		switch name := strings.Trim(m.name, `":`); {
+		name := strings.Trim(m.name, `":`)
+		switch {
 		case m.isNewSince(visit):
 			added = append(added, name)
 		case m.name != "" && (m.column < 0 || m.seen > visit):

@@ -189,7 +189,8 @@ func (r *textReader) Read(ctx context.Context) (connectors.Chunk, error) {
 	c.After = connectors.Position(r.in.position().String())
 	c.Done = r.in.progress()
 	c.Unknown = r.unknown(int64(read))
-	if r.records += int64(r.build.Len()); isAtEnd || c.Done == 1 {
+	r.records += int64(r.build.Len())
+	if isAtEnd || c.Done == 1 {
 		c.Removed = r.absentColumns()
 	}
 	if n := r.build.Len(); n > 0 {

@@ -118,7 +118,8 @@ func (a *applier) prepareJob(ctx context.Context, action Action) (err error) {
 			err = a.sinks.check(ctx, nil)
 		}
 	case RecheckSinks:
-		if err = a.sinks.recheck(ctx); a.sinks.hasMissed.Load() && a.sinks.resumed != nil {
+		err = a.sinks.recheck(ctx)
+		if a.sinks.hasMissed.Load() && a.sinks.resumed != nil {
 			checkpoint.SkipNumbers(a.d.Manifest, a.sinks.resumed, a.env.Clock.Now())
 		}
 	case DiscoverSplits:

@@ -69,7 +69,8 @@ func (k *skipper) token(in window, at int) (done, ok bool) {
 	case c == '"':
 		k.quoted = oneOf(k.last, "\x00{[,:")
 	case c == '{':
-		if k.objects++; k.depth == 0 {
+		k.objects++
+		if k.depth == 0 {
 			k.outer++
 		}
 		k.depth++

@@ -123,7 +123,8 @@ func (h *history) judge() {
 			return true
 		}
 		id, _ := number.Int64()
-		if late[e.Operator][id] = true; !h.mayBeLate[id] {
+		late[e.Operator][id] = true
+		if !h.mayBeLate[id] {
 			h.fault("row %d has kept its delay, but for %q %s", id, e.Operator, e.Reason)
 		}
 		if e.Split != h.splits[id] || e.Row == nil {
@@ -164,7 +165,8 @@ func (h *history) rowsOf(table int, dead map[int64]bool) []record {
 func totalsOf(orders []record, before time.Time) (rows []string) {
 	totals := map[total]total{}
 	for _, x := range orders {
-		if key := (total{Shop: x.Shop, WindowEnd: endOfMinute(x.At)}); x.At.Before(before) {
+		key := (total{Shop: x.Shop, WindowEnd: endOfMinute(x.At)})
+		if x.At.Before(before) {
 			totals[key] = total{key.Shop, key.WindowEnd, totals[key].N + 1, totals[key].Sum + x.ID}
 		}
 	}
@@ -192,7 +194,8 @@ func verdict(t *testing.T, seed uint64, options ...sabot.TimeOption) (text strin
 	runtest.InVirtualTime(t, func(t *testing.T) {
 		h := newHistory(t, seed, options...)
 		h.play()
-		if h.judge(); h.faults != nil {
+		h.judge()
+		if h.faults != nil {
 			text = strings.Join(slices.Concat(h.faults[:min(5, len(h.faults))], h.steps), "\n")
 		}
 	})
