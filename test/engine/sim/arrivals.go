@@ -57,18 +57,13 @@ func (w *world) mayBeLate(r row) bool {
 func (g *group) recordEmptyRead(split int) {
 	trail := g.idleSplits[split]
 	if trail == nil {
-		trail = &timers.Trail{}
+		trail = &timers.Trail{Polled: base.TimeOf(g.j.now)}
 		g.idleSplits[split] = trail
 	}
-	g.follow(split, true)
-	front := checkpoint.Front(g.manifest, g.manifest.Sources[0])
-	trail.Note(base.TimeOf(g.j.now), idleAfter, base.Time(g.watermark(g.splits[split])), front)
-}
-
-// follow advances the watermark of a split without rows.
-func (g *group) follow(split int, mayHavePaused bool) {
-	if watermark := g.idleSplits[split].Poll(base.TimeOf(g.j.now), idleAfter, mayHavePaused); watermark != base.NoTime {
+	if watermark := trail.Poll(base.TimeOf(g.j.now), idleAfter, true); watermark != base.NoTime {
 		g.followed[split], g.dirty = int64(watermark), true
 		g.j.stats["idle splits"]++
 	}
+	front := checkpoint.Front(g.manifest, g.manifest.Sources[0])
+	trail.Note(base.TimeOf(g.j.now), idleAfter, base.Time(g.watermark(g.splits[split])), front)
 }

@@ -6,7 +6,6 @@ import (
 
 	"github.com/sabot-stream/sabot/checkpoint"
 	"github.com/sabot-stream/sabot/checkpoint/pb"
-	"github.com/sabot-stream/sabot/internal/base"
 	"github.com/sabot-stream/sabot/timers"
 )
 
@@ -158,9 +157,8 @@ func (g *group) syncSplits() {
 // watermark returns a split's watermark. A newly discovered split inherits the source's watermark.
 func (g *group) watermark(split *pb.Split) int64 {
 	s := splitNumber(split)
-	if g.j.rules[UnaskedIdle] && g.idleSplits[s] != nil {
-		g.follow(s, false)
-		g.idleSplits[s].Note(base.TimeOf(g.j.now), idleAfter, base.Time(g.followed[s]), checkpoint.Front(g.manifest, g.manifest.Sources[0]))
+	if trail := g.idleSplits[s]; trail != nil && g.j.rules[UnaskedIdle] && g.j.now.Sub(trail.Polled.UTC()) >= idleAfter {
+		g.followed[s] = max(g.followed[s], int64(checkpoint.Front(g.manifest, g.manifest.Sources[0])))
 	}
 	if g.pos[s] == 0 {
 		return max(split.WatermarkUs, g.followed[s])

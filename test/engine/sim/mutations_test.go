@@ -33,7 +33,7 @@ func mutations() []mutation {
 		{rules: []string{SweepOnce}, scenario: "fresh against a frozen publisher of an earlier run"},
 		{rules: []string{NoClonePin}, seed: 13},
 		{rules: []string{ForeignDeletes}, scenario: "clone drops objects of the source job without deleting them"},
-		{rules: []string{UnaskedIdle}, seed: 567},
+		{rules: []string{UnaskedIdle}, seed: 765},
 		{rules: []string{OneWatermark}},
 		{rules: []string{LowestInput}},
 		{rules: []string{StaleNotices}, scenario: "a notice arrives in the next generation"},
