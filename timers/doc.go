@@ -3,7 +3,7 @@
 // # Watermarks
 //
 // Source.Watermark derives the watermark of a source from its splits, for lanes and checkpoints
-// alike. IdleDetector decides when a split stops holding it back. Tracker combines several inputs.
+// alike. Trail lets a silent split follow the others. Tracker combines several inputs.
 //
 // # Timers
 //

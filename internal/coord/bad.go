@@ -75,7 +75,7 @@ func tallyOf(reported []*pb.OperatorCounts, newBad, newRows int64) tally {
 			most, t.cause, t.remedy = o.Dead, o.Cause, o.Remedy
 		}
 		t.undecoded += o.Undecoded
-		t.bad -= o.LateLetters // Those of a replay stay out, or the replay would stop each start.
+		t.bad -= o.LateLetters // Replayed rows do not count, or the replay would stop each start.
 		if o.Inputs == nil {
 			inputs[0].rows += o.RowsIn
 		}

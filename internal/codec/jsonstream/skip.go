@@ -16,7 +16,7 @@ type skipper struct {
 
 	size           int64
 	depth          int
-	objects, outer int // the objects that have begun; of these, the ones outside all brackets
+	objects, outer int // all objects that have begun, and the objects outside all brackets
 	quoted         bool
 	pretty         bool // the document continues on further lines
 	last           byte // the last byte outside strings, other than white space; 0 at the start

@@ -99,7 +99,7 @@ func environment() []string {
 	path := slices.DeleteFunc(filepath.SplitList(os.Getenv("PYTHONPATH")), func(s string) bool { return s == "" })
 	isolation := []string{"PYTHONSAFEPATH=1", "PYTHONNOUSERSITE=1",
 		"PYTHONPATH=" + strings.Join(path, string(os.PathListSeparator))}
-	isolation = append(isolation, "TZ=UTC") // A datetime without a zone is read as UTC, whatever zone the host has.
+	isolation = append(isolation, "TZ=UTC") // A datetime without a zone is read as UTC, regardless of the host's zone.
 	// With a random seed, the order of a set would differ between an insert and its retraction.
 	return slices.Concat([]string{"PYTHONHASHSEED=0"}, os.Environ(), isolation)
 }

@@ -17,7 +17,7 @@ locals {
     failed          = { metric = "Failed", statistic = "Maximum", text = "has failed, or its bucket is damaged" }
     dead-letters    = { metric = "DeadLetters", statistic = "Sum", text = "has rejected records" }
     failing-rows    = { metric = "FailingRows", statistic = "Maximum", text = "fails on some current rows" }
-    late-rows       = { metric = "LateRows", statistic = "Sum", text = "has dropped late rows" }
+    late-rows       = { metric = "LateRows", statistic = "Sum", text = "has received late rows" }
     files-set-aside = { metric = "FilesSetAside", statistic = "Maximum", text = "cannot read some input files" }
 
     retained-log-bytes   = { metric = "RetainedLogBytes", statistic = "Maximum", text = "makes a database retain a large log", entry = "retained-log" }

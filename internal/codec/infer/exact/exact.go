@@ -1,4 +1,4 @@
-// Package exact says which texts a type can hold without changing them. Inference chooses types by these rules, and
+// Package exact decides which strings a type can hold without changing them. Inference chooses types by these rules, and
 // decoders apply them to the later values of an inferred column.
 package exact
 
