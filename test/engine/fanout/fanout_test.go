@@ -298,7 +298,7 @@ func TestLaterInvocationsYield(t *testing.T) {
 func TestStreamWithIdlePartition(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := newRig(t, windows)
-		r.input = clicks{splits: 4, rows: 16_000, open: &atomic.Bool{}}
+		r.input = clicks{splits: 4, rows: 24_000, open: &atomic.Bool{}} // The results trail by two rounds of tasks.
 		r.input.open.Store(true)
 		var published, listed int
 		res := r.invoke(timeout, func(ctx context.Context, payload []byte) ([]byte, error) {
