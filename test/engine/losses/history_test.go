@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/sabot-stream/sabot"
@@ -166,6 +167,7 @@ func (h *history) withAccidents(records []record, round, table int) []record {
 }
 
 func (h *history) deliver(deliveries ...delivery) {
+	synctest.Wait() // A poll at the same instant would see only some of the files that arrive together.
 	for _, d := range deliveries {
 		split := h.tables[d.table].deliver(h.T, d.part, d.records)
 		h.note("deliver %d records to split %s of table %d", len(d.records), split, d.table)
